@@ -10,9 +10,9 @@ sinks as it uses processor time. A short statement therefore waits only for othe
 many long ones run. Long tasks run round-robin on their levels.
 
 A task gives up its turn in ``checkpoint``, which statements call whenever they check their limits.
-One that does not come there in time, because it sleeps or is in a long call, loses the turn and
+A task that does not call it in time, because it sleeps or is in a long call, loses the turn and
 goes on beside the others. A task keeps its thread while it waits, so the number of long tasks is
-limited, and threads are left for beginners.
+limited, so that threads remain for new tasks.
 """
 
 from __future__ import annotations
@@ -38,8 +38,8 @@ __all__ = [
     "seconds_waited",
 ]
 
-# A thread that wants the interpreter waits no longer than this for another one that computes
-# (Python's default is 5 ms): heartbeats must not wait for queries.
+# The longest time that a thread waits for the GIL while another thread computes. It is below
+# Python's default of 5 ms, so that queries do not delay heartbeats.
 SWITCH_INTERVAL_SECONDS = 0.001
 # The elapsed time after which a task counts as long, even if it has mostly slept.
 LONG_SECONDS = 1.0
@@ -131,7 +131,7 @@ class QueryThreads:
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
         self._watched_until = inf
-        self._tasks: deque[Task] = deque()  # that have not begun
+        self._tasks: deque[Task] = deque()  # the tasks that have not started yet
         self._idle: list[_QueryThread] = []
         self._threads = 0
         self._long = 0
@@ -162,7 +162,10 @@ class QueryThreads:
         return len(self._tasks if level is self._first else level.queue)
 
     def _offer(self, level: _PriorityLevel) -> None:
-        """Give a level's turn to the next task if it is free, and watch the holder."""
+        """If a level's turn is free, give it to the next waiting task.
+
+        Also wakes the watcher thread if it must check the level's holder sooner than planned.
+        """
         if level.holder is None and self._waiting(level):
             level.since = time.monotonic()
             if level is self._first:
@@ -186,7 +189,7 @@ class QueryThreads:
         thread = _QueryThread(self, self._first)
         try:
             new_thread("query", lambda: self._serve(thread)).start()
-        except RuntimeError:  # the system allows no more
+        except RuntimeError:  # the operating system allows no more threads
             return None
         self._threads += 1
         return thread
@@ -239,7 +242,8 @@ class QueryThreads:
         with self._lock:
             self._long -= thread.is_long
             thread.is_long = False
-            self._idle.append(thread)  # first, so that it takes the next task itself
+            # Become idle first, so that this same thread gets the next task.
+            self._idle.append(thread)
             self._leave_level(thread)
             self._offer(self._first)
 

@@ -50,7 +50,7 @@ def accept(executor: Executor, gateway: int, request: Any, now: float) -> Reques
 def proceed(executor: Executor, context: RequestContext) -> bool:
     """Go on with a Run, Pull, Discard or Commit that has passed ``PrivilegeGuard.check``.
 
-    Returns whether it is left to the caller, as a statement and a commit that needs the log are.
+    Returns True if the caller must handle the request: a Run, or a Commit that needs a log entry.
     Raises ``GraphError``.
     """
     request: Any = context.request

@@ -87,13 +87,13 @@ class ResultCursor:
         self._columns: Sequence[Any] = ()  # lists, or vectors for ``encode_columns``
         self._given = 0  # how many rows of the result were sent
         self._by_columns = False
-        self._columns_rows = ENCODED_ROWS_MAX  # for one COLUMNS message
+        self._columns_rows = ENCODED_ROWS_MAX  # the rows in the next COLUMNS message
         self._has_rows = False
         self._unreadable = False  # the client does not know the type of some value
         self._failure: GraphError | None = None  # an error that follows the rows sent so far
 
     def first_reply(self, bytes_max: int, clock: Callable[[], float]) -> Reply:
-        """Answer RUN, and the PULL behind it if the statement asks for rows already."""
+        """Answer RUN, together with a pipelined PULL if the statement already asks for rows."""
         statement = self._statement
         try:
             reply = self.next_reply(self.id, statement.rows, bytes_max, clock)
@@ -144,7 +144,10 @@ class ResultCursor:
         return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
 
     def _advance(self, taken: int) -> bool:
-        """Fetch the next chunk with rows. An error is deferred if the reply has ``taken`` rows."""
+        """Fetch the next non-empty chunk of rows, and return whether there is one.
+
+        If the current reply already has rows (``taken``), an error is deferred to the next reply.
+        """
         self._count = self._position = 0
         self._columns = ()
         try:
@@ -204,7 +207,10 @@ def whole_reply(
     *,
     autocommit: bool,
 ) -> Reply | None:
-    """The reply with all rows of a small result; None, with nothing taken, if it needs a cursor."""
+    """Build one reply with all rows of a small result.
+
+    Returns None, without consuming any rows, if the result needs a cursor.
+    """
     held, rows, body = result.held, statement.rows, b""
     if held is None or len(held) > 1 or not rows:
         return None
@@ -262,7 +268,7 @@ def _summary(
     has_rows: bool,
     is_unreadable: bool,
 ) -> bytes:
-    """The summary of a result that was read to its end, up to its time."""
+    """Encode a finished result's summary, except the final duration, which the caller appends."""
     plan, notes = result.plan, result.notifications
     explained = plan is not None and not result.profiled  # EXPLAIN returns no rows
     notes = (*notes, UNKNOWN_TYPE) if is_unreadable else notes
@@ -290,7 +296,11 @@ def _encode_summary(
     has_bookmark: bool,
     more: dict[str, Any] | None,
 ) -> bytes:
-    """Encode a summary up to its bookmark's value or, without a bookmark, its time's value."""
+    """Encode the cacheable prefix of a summary.
+
+    The prefix ends before the bookmark's value or, without a bookmark, before the value of
+    ``t_last``.
+    """
     # Memgraph's C client reads has_more without looking whether it is there.
     metadata: dict[str, Any] = {"type": query_type, "db": database, "has_more": False}
     if counts is not None and any(counts):

@@ -2,17 +2,17 @@
 
 Every request of a gateway passes the ``PrivilegeGuard`` of the server that it reaches, at up to
 three points: ``check`` before anything else is done with it, ``check_access`` once its database is
-known, and ``authorize`` when its statement is bound (``binding.py``). A request that is not in the
-table is refused. The engine asks ``authorize`` again at each call of a procedure, so a statement
-inside a string has no more rights than its user. Privileges on labels, types and keys go to the
-engine as ``restrictions``.
+known, and ``authorize`` when its statement is bound (``binding.py``). A request that is not in
+``needs.OPERATIONS`` is refused. The engine asks ``authorize`` again at each call of a procedure, so
+a statement inside a string has no more rights than its user. Privileges on labels, types and keys
+go to the engine as ``restrictions``.
 
 The guard knows the users and roles as of the last log entry that was applied here, so a change
 counts from the next request on.
 
 The refusals are those that drivers know. ``AuthorizationExpired`` makes a driver throw the
-connection away and log on again; it is said of a login whose password was changed, or whose user
-was removed or suspended since.
+connection away and log on again; it is returned for a login whose password was changed, or whose
+user was removed or suspended since.
 """
 
 from __future__ import annotations
@@ -79,7 +79,8 @@ class _Admitted(NamedTuple):
     def allowed_to(self, user: User, database: DatabaseRecord | None) -> Allowed:
         """A user's permissions in a database, under the database's names in this state.
 
-        A database gets its new name a moment before the guard hears that homes have followed it.
+        The record is looked up again, because a renamed database gets its new name shortly before
+        the guard gets the users with their updated home databases.
         """
         if database is not None and self.directory is not None:
             database = self.directory.numbered(database.number) or database
@@ -95,8 +96,8 @@ class PrivilegeGuard:
     """Checks the privileges of users. Any thread may call it, except for ``set_users``.
 
     The user of a request is the impersonated one, if there is one. The methods that check raise
-    ``GraphError`` if that user may not, and ``NotLeader`` if this server has not heard of the login
-    yet; another one will have.
+    ``GraphError`` if that user lacks the privilege, and ``NotLeader`` if this server has not heard
+    of the login yet; the gateway then tries another server.
     """
 
     def __init__(self) -> None:
@@ -145,7 +146,8 @@ class PrivilegeGuard:
                 self.require(request, _P.ALL_DBMS)
         if type(request) is requests.BackupLog:
             self.require_everywhere(request, _P.BACKUP)
-        elif type(request) is requests.QueryStatistics:  # the answer leaves out the other databases
+        elif type(request) is requests.QueryStatistics:
+            # One database suffices, because the answer omits those that the user may not see.
             everywhere = users.permissions(user).everywhere()
             if not any(allowed.allows(_P.SHOW_TRANSACTION, "") for allowed in everywhere):
                 self.require_everywhere(request, _P.SHOW_TRANSACTION)
@@ -165,7 +167,8 @@ class PrivilegeGuard:
             return
         need = database_need(request)
         if need is OpenTo.USER:
-            # Drivers ask for the database before they can change a password, or send any command.
+            # Any user may look up the default database and their home database. Drivers do that
+            # before they can change a password or send any command.
             at_home = database.name == DEFAULT_DATABASE or _is_home(self.user(request), database)
             if not (at_home or self.may_see(request, database)):
                 self.require(request, _P.ACCESS, database)
@@ -334,7 +337,11 @@ class PrivilegeGuard:
     def revocation(
         self, request: Request, database: DatabaseRecord, before: Users
     ) -> Callable[[], GraphError] | None:
-        """An error factory if the change since ``before`` ends an open transaction, else None."""
+        """Check whether a change of users must abort the transaction that ``request`` began.
+
+        ``before`` is the state before the change. Returns a function that makes the error, or None
+        if the transaction may continue.
+        """
         if _is_cluster(request):
             return None
         users = self.users
@@ -360,7 +367,7 @@ class PrivilegeGuard:
         return admitted.allowed_to(user, database)
 
     def _user(self, request: Request, users: Users) -> User:
-        """The valid user of a request, which is not the cluster's own."""
+        """Return a request's user, or raise if it is invalid. Not for the cluster's requests."""
         user = _logged_in(request, users)
         if request.token_user is not None and user is not None and users.named(user.name):
             raise GraphError(
@@ -411,7 +418,7 @@ def _logged_in(request: Request, users: Users) -> User | None:
 
 
 def _impersonated(name: str, asker: User | None, users: Users) -> User:
-    """The user whom ``asker`` impersonates. Without an asker, the cluster itself does."""
+    """Return the user whom ``asker`` impersonates. ``asker`` is None for the cluster itself."""
     if asker is not None:
         if asker.change_required:
             raise _password_expired(asker)

@@ -22,13 +22,13 @@ Task = Callable[[], None]
 class Load(NamedTuple):
     """How many tasks of the query threads wait, and how many have run for long."""
 
-    waiting: int = 0  # for a thread, or for their next turn
+    waiting: int = 0  # tasks that wait for a thread, or for their next time slice
     long_running: int = 0  # the statements that have outlasted their first time slice
 
 
 class PartWorkers(Workers, Protocol):
     def common_view(self, transaction: Any, /) -> Any:
-        """A ``View`` for a transaction that all servers can have (``parts/exchange.py``)."""
+        """A ``View`` that all servers can provide, for a parallel read (``parts/exchange.py``)."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -3,11 +3,12 @@
 The *short lane* belongs to the server loop (``server/mailbox.py``). A request's work there is a
 chain of *phases*, each of which does a bounded amount. All requests that wait take their first
 phase, then all take their second, and so on, and their replies leave together. This is *cohort
-scheduling*: the code of one phase stays in the processor's caches, which that of all does not.
+scheduling*: the code of one phase stays in the processor's caches, whereas the code of all phases
+would not fit.
 
 The *long lane* is the query threads, in which tasks take turns (``query_threads.py``).
 
-Autocommit writes begin in neither, but in the state machine, where other writes wait for them. A
+Autocommit writes begin in neither, but in the state machine, where other writes wait for them. An
 ``InlineTrial`` stops those that take long there, and they move to the long lane
 (``long_writes.py``).
 """
@@ -138,11 +139,13 @@ class Scheduler:
 
 
 class Overran(Exception):  # a signal to restart the write as a long one
-    """A write was stopped in its trial."""
+    """A write took too long in the state machine's thread, and ``InlineTrial`` stopped it."""
 
 
 class InlineTrial:
-    """Stops a run that takes too long in the state machine, and raises ``Overran`` at its end.
+    """A context manager that limits how long a write runs in the state machine's thread.
+
+    It raises ``Overran`` on exit if it has stopped the write.
 
     Processor time decides, so that a small statement does not count as long on a busy server. A
     step on many rows cannot be stopped half-way, so it is not begun.
@@ -184,14 +187,17 @@ class InlineTrial:
 
     def _is_over(self) -> bool:
         now = self._runtime.clock()
-        if not self._since:  # most small statements ask only once
+        # The first call only starts the clock. Most small statements make no second call.
+        if not self._since:
             self._since, self._cpu = now, 0.0
             return False
         if now - self._since > limits.TRIAL_ELAPSED_SECONDS_MAX:
             return True
         if now - self._since < limits.TRIAL_UNCOUNTED_SECONDS:
             return False
-        if threading.get_ident() != self._thread:  # the watchdog asks for a user's function
+        # The watchdog calls from its own thread during a user's function, and cannot measure the
+        # statement's processor time.
+        if threading.get_ident() != self._thread:
             return False
         cpu = self._runtime.thread_time()
         self._cpu = self._cpu or cpu

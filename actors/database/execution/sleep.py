@@ -20,7 +20,8 @@ def _sleep(call: Call, arguments: tuple[Any, ...]) -> Rows:
         raise CypherTypeError("apoc.util.sleep takes the milliseconds as an Integer.")
     end = time.monotonic() + milliseconds / 1000
     while (left := end - time.monotonic()) > 0:
-        # This moves a write from the thread of the server to a query thread.
+        # Announcing a huge row count restarts a write in a query thread, so that it does not sleep
+        # in the state machine's thread.
         call.budget.before_rows(_ENDLESS_ROWS)
         time.sleep(min(left, _NAP_SECONDS))
     return ()

@@ -3,8 +3,9 @@
 The files are on the disk of the data directory and have no names. The system therefore frees them
 when they are closed or the process is killed, and no cleanup is needed at startup.
 
-The log comes first. A statement writes only while much more is free than the log's reserve. If
-others fill the disk afterwards, the files are closed before the server would refuse a write.
+The Raft log has priority for disk space. A statement spills only while the free space is well above
+the log's reserve. If others fill the disk afterwards, the files are closed before the server would
+refuse a write.
 """
 
 from __future__ import annotations
@@ -31,7 +32,8 @@ _KEEPING_FREE_BYTES = 2 * limits.DISK_FREE_BYTES_MIN
 # A process has at most ``_FILES_MAX`` spill files, and uses at most 1 / ``_DESCRIPTOR_PARTS`` of
 # its limit on open files (only 256 on macOS). Its log and connections need descriptors, too.
 _FILES_MAX, _DESCRIPTOR_PARTS = 256, 4
-# The system takes a quarter of a second to free a gigabyte. A thread waits for that.
+# A larger file is closed in a separate thread, because the system takes a quarter of a second per
+# gigabyte to free it.
 _LARGE_BYTES = 32 << 20
 _IS_FULL = f"the last {_WRITING_FREE_BYTES >> 20} MiB of the disk are kept for the database's log"
 
@@ -109,8 +111,9 @@ class _StatementSpillFile:
     def close(self) -> None:
         was_open, self.is_open = self.is_open, False
         if was_open and self.size_bytes > _LARGE_BYTES:
-            # ``threading`` takes locks, which the code that a finalizer interrupts may hold.
-            with suppress(RuntimeError):  # without another thread, this one closes it
+            # Use ``_thread``, because this may run in a finalizer. ``threading`` takes locks that
+            # the interrupted code may hold.
+            with suppress(RuntimeError):  # if no thread can start, the file is closed below
                 _thread.start_new_thread(_close, (self._file,))
                 return
         if was_open:

@@ -6,9 +6,10 @@
        |           |                                          |                     |
        +-----------+-------------EXECUTE---------------->  EXECUTED  --CLOSE-->  FINISHED
 
-Any thread may abort or close a transaction, while another one works on it. So an event that a row
-does not list is no error: it has come too late, and changes nothing. An abort itself comes too late
-if the state machine has already looked for it, and EXECUTE then takes it back.
+Any thread may abort or close a transaction, while another one works on it. So an event that the
+current stage does not list is no error: it has come too late, and changes nothing. An abort itself
+comes too late if the state machine has already checked for aborts; EXECUTE then overrides the
+abort.
 """
 
 from __future__ import annotations

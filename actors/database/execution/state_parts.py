@@ -43,7 +43,8 @@ class DatabaseState(NamedTuple):
     root: Root
     past: Past | None = None
     stalls: Stalls = Stalls()
-    has_user: Callable[[str], bool] = lambda identity: True  # who exists, and is not suspended
+    # Whether a user exists and is not suspended.
+    has_user: Callable[[str], bool] = lambda identity: True
     now: float = 0.0  # on the server's clock
 
 
@@ -53,7 +54,8 @@ class Holder(NamedTuple):
     kind: str
     name: str
     remedy: str
-    # Whether it still does so in a later state. It is asked when the files have been rewritten.
+    # Whether the object still retains the values in a later state. Called after the files have been
+    # rewritten.
     remains: Callable[[DatabaseState], bool] = lambda later: True
 
 
@@ -119,7 +121,11 @@ def _alter(trigger: Trigger) -> str:
 
 
 def _past_holders(state: DatabaseState) -> Iterator[Holder]:
-    """An erasure rewrites a past of one period. Several periods share their blocks."""
+    """Yield the database's past as a holder of deleted values.
+
+    An erasure can rewrite a past only if it consists of one period, because several periods share
+    their blocks.
+    """
     if (past := state.past) is not None:
         name, start, held = state.record.name, past.periods[0].start, "its earlier states had"
         if is_rewritten := len(past.periods) == 1:
@@ -276,6 +282,6 @@ PARTS: Final = (
 
 
 def pending_bytes(record: DatabaseRecord, root: Root) -> int:
-    """How much of a database's ``memoryLimit`` is taken beside its graph."""
+    """The bytes outside the graph, such as trigger backlogs, that count towards ``memoryLimit``."""
     state = DatabaseState(record, root)
     return sum([part.size_bytes(state) for part in PARTS if part.is_pending_data])

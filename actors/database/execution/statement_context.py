@@ -30,7 +30,7 @@ class StatementContext(Struct, frozen=True, eq=False):
     """The context of statements. It holds until users, databases or functions change."""
 
     version: int  # the ``PrivilegeGuard.version`` in which it was made
-    user: Request  # has only the fields that say who asks
+    user: Request  # only the fields that identify the user are set
     database: DatabaseRecord
     engine: Engine  # for that database's dialect and language
     runtime: Runtime  # has the time of day, and random numbers
@@ -41,7 +41,7 @@ class StatementContext(Struct, frozen=True, eq=False):
     def unbound(
         cls, engine: Engine, runtime: Runtime, bytes_max: int, disk_bytes_max: int = 0
     ) -> StatementContext:
-        """The context in a process that does not know the user, or not yet. It allows no call."""
+        """A context without a user. Any call that needs authorization fails in it."""
         limits = QueryLimits(
             clock=runtime.clock,
             memory_bytes_max=bytes_max,

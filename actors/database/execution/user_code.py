@@ -36,7 +36,8 @@ NAME_BYTES_MAX = 255
 _NAME = re.compile(r"[^\W\d]\w*(?:\.[^\W\d]\w*)*\Z")
 _KINDS = {bool: "boolean", int: "integer", float: "float", str: "string", dict: "map"}
 _PACKER = Packer()
-# Code runs on servers with this version alone: bytecode differs between them.
+# Registered code runs only on servers with the same Python minor version, because bytecode differs
+# between versions.
 _PYTHON = ".".join(platform.python_version_tuple()[:2])
 
 Fields = tuple[tuple[str, str], ...]
@@ -68,7 +69,7 @@ class Registration:
             )
         try:
             function: Callable[..., Any] = pickled_names.loads(self.code)
-        except BaseException as error:  # most of all a module that is not installed here
+        except BaseException as error:  # most often a module that is not installed here
             raise GraphError(
                 f"`{self.name}` cannot be loaded on this server: {type(error).__name__}: {error}"
             ) from error
@@ -116,7 +117,8 @@ def make_registration(
     if right == Right.READ.value:
         record["code"] = _code(function)
     else:
-        # A server of format 3 finds no code and refuses it, instead of letting everybody call it.
+        # Store the code under another key. A server of format 3, which does not check this right,
+        # then refuses the registration instead of letting everybody call the function.
         record["restricted"] = {"right": right, "code": _code(function)}
     return name, _PACKER.pack(record)
 
@@ -127,7 +129,7 @@ def _signature(
     """Inspect a function: its inputs, defaults, whether it is variadic and reads the graph."""
     try:
         hints = get_type_hints(function)
-    except Exception:  # annotations that mean nothing outside of their module
+    except Exception:  # the annotations cannot be resolved outside their module
         hints = {}
     parameters = list(inspect.signature(function).parameters.values())
     has_graph = bool(parameters) and parameters[0].name == READER

@@ -63,7 +63,7 @@ class UserCursor:
 
 
 class UserQueries:
-    """The queries of one call of a user's code. It may write only if it has an ``execution``."""
+    """Runs the queries of one call of user code. They may write only if ``execution`` is given."""
 
     def __init__(
         self, context: StatementContext, root: Root, budget: Budget, execution: Execution | None
@@ -74,8 +74,8 @@ class UserQueries:
         self._execution = execution
         self._streaming: set[UserCursor] = set()
         self._write_error: BaseException | None = None
-        # Cursors that the user's code has dropped. Closing one runs the engine's code, which the
-        # watchdog must not interrupt, so that waits for the next call of a method here.
+        # Cursors that the user's code has dropped. Closing a cursor runs engine code, which the
+        # watchdog must not interrupt, so they are closed by the next ``settle``.
         self.abandoned: list[UserCursor] = []
 
     def start(self, text: str, parameters: Mapping[str, Any]) -> UserCursor:

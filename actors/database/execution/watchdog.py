@@ -1,18 +1,18 @@
 """Interrupts users' code that runs in a server's thread beyond its statement's limits.
 
-A thread cannot be ended from outside, but it can be made to raise: the interpreter delivers an
-exception to a thread before its next instruction (``PyThreadState_SetAsyncExc``). The watchdog's
-own thread looks at the budget of every watched call, some times a second, and lets those raise
-whose budget says so. A call of C code that does not return (``time.sleep``) is not reached until it
-does.
+A thread cannot be killed from outside, but the interpreter can raise an exception in it before its
+next instruction (``PyThreadState_SetAsyncExc``). The watchdog's thread checks the budget of every
+watched call several times a second, and interrupts the calls that have exceeded it. A call into C
+code, such as ``time.sleep``, is interrupted only when it returns.
 
-The engine is not written to survive an exception at any instruction. So a call is off the list
-while it is back in the engine (``unwatched``), which checks the limits itself.
+The engine cannot survive an exception at an arbitrary instruction. So a call is not watched while
+it is back in the engine (``unwatched``), which checks the limits itself.
 
-The exception may come when the foreign code has just ended, so ``run`` expects it at every step of
-its own until it has taken the call off the list, which also takes back what is on its way. It could
-be hit once more while it deals with the first one; therefore the next one, for code that has caught
-the first, comes a long time later, and none comes for a call that is not on its thread's stack.
+The exception may arrive just after the user's code has ended. So ``run`` expects it at every step
+until it has unregistered the call, which also withdraws a pending exception. A second exception
+could hit ``run`` while it handles the first. Therefore a call is interrupted again only after a
+long pause, in case the user's code has caught the exception, and never once the call has left its
+thread's stack.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ T = TypeVar("T")
 
 
 class _Stopped(BaseException):
-    """Raised in the middle of the watched code; not an Exception, so that few catch it."""
+    """Raised inside the watched code. It is a ``BaseException``, which user code rarely catches."""
 
 
 class _TakenBack(BaseException):
@@ -80,7 +80,7 @@ class Watchdog:
             raise watched.reason from None
 
     def unwatched(self, call: Callable[[], T]) -> T:
-        """Run the server's own code for the watched code of this thread, without interruptions."""
+        """Run server code that the user's code has called, with the watchdog suspended."""
         me = threading.get_ident()
         watched = self._calls.get(me)
         if watched is None:
@@ -89,7 +89,9 @@ class Watchdog:
             self._release(me, watched)
             try:
                 watched.check()
-            except Exception as reason:  # a loop around a failing query is hardly ever watched
+            except Exception as reason:
+                # Check here too: user code that loops around a failing query spends almost all its
+                # time unwatched.
                 watched.reason = reason
                 raise _Stopped from None
             return call()
@@ -102,7 +104,7 @@ class Watchdog:
             if self._thread is None:
                 self._thread = threading.Thread(target=self._look, name="watchdog", daemon=True)
                 self._thread.start()
-            self._begun.set()  # under the lock, so that no exception lands inside of it
+            self._begun.set()  # under the lock, so that the watchdog cannot interrupt ``set``
 
     def _release(self, me: int, watched: _Watched) -> None:
         with self._lock:
@@ -160,7 +162,7 @@ def _top_frames() -> dict[int, FrameType]:
     """The innermost frame of each thread.
 
     Before Python 3.11.9, a garbage collection inside ``sys._current_frames`` can deadlock the whole
-    process (CPython's issue 106883), so there is none meanwhile.
+    process (CPython's issue 106883), so the collector is disabled during the call.
     """
     collects = gc.isenabled()
     gc.disable()

@@ -31,7 +31,7 @@ __all__ = [
     "decide_group",
 ]
 
-# The size of a group whose servers are not named.
+# The default number of servers in a group, if CREATE GROUP names none.
 _SERVERS: Final = 3
 # The limit exists because each group's server is a process with a share of the host's memory.
 _GROUPS_PER_HOST_MAX: Final = 32
@@ -55,7 +55,7 @@ class ChangeHosts(Struct, frozen=True, tag=True):
     added: dict[int, str] = {}
     removed: tuple[int, ...] = ()
     started: bool = False
-    joining: bool = False  # the added hosts have low ids, and are no members yet
+    joining: bool = False  # whether to list the added hosts in ``GroupRecord.joining``
 
 
 class GiveUpGroup(Struct, frozen=True, tag=True):
@@ -63,8 +63,8 @@ class GiveUpGroup(Struct, frozen=True, tag=True):
 
     number: int
     uuid: str  # the seed for the UUIDs of the empty databases
-    heirs: tuple[int, ...]  # the groups that serve, and have room
-    # By the id of each of its running moves: whether that counts as done.
+    heirs: tuple[int, ...]  # the groups that can take the databases: they serve and have room
+    # For each running move of the lost group, by move id: whether the move counts as completed.
     moved: dict[int, bool] = {}
 
 
@@ -74,12 +74,15 @@ GroupChange: TypeAlias = CreateGroup | DropGroup | ChangeHosts
 class GroupMembers(Struct, frozen=True):
     """A group's committed membership."""
 
-    addresses: dict[int, str]  # by server id; empty where the log has none yet
+    addresses: dict[int, str]  # by server id; "" if the log has no address for the server yet
     witnesses: tuple[int, ...] = ()
-    last_used_id: int = 0  # 0 while no log entry has the members
+    last_used_id: int = 0  # the highest server id so far; 0 until the log records the members
 
     def correction(self, group: GroupRecord) -> ChangeHosts | None:
-        """The update for a running group's record, or None. Joining servers stay listed."""
+        """The change that makes a group's catalog record match these members, or None.
+
+        Servers that are still joining stay in the record.
+        """
         left_out = self.witnesses if group.number == FIRST_GROUP else ()
         wanted = {one: address for one, address in self.addresses.items() if one not in left_out}
         listed = [one for one in group.servers if one not in group.joining]

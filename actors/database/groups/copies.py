@@ -39,12 +39,12 @@ class SharedStateDelta(Struct, frozen=True):
     """The delta from one version of the shared state to the version of ``catalog``."""
 
     group: int  # the receiving group
-    since: int  # the version that it changes; 0 if it holds the whole state
+    since: int  # the version to which the delta applies; 0 if it holds the whole state
     catalog: Catalog
     next_number: int  # the next database number in the first group's directory
     databases: DirectoryChange
     users: bytes  # a ``UserChange``; empty for none
-    functions: dict[str, bytes]  # an empty one is removed
+    functions: dict[str, bytes]  # by name; empty bytes mean that the function is removed
 
     def users_after(self, users: Users) -> Users:
         return users.changed(UserChange.decode(self.users), 0) if self.users else users
@@ -73,14 +73,17 @@ _NOTHING = SharedState(Users(), DatabaseDirectory(()), {})
 def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str) -> Catalog | None:
     """The catalog after log entry ``index``; None if that entry has changed nothing shared.
 
-    Each server works this out as it applies the entry, so another rule needs another format.
+    Each server computes this itself when it applies the entry, so changing this logic requires a
+    new format version.
     """
     catalog, records = after.directory.catalog, _records(before.directory, after.directory)
     users, functions = _users(before.users, after.users), _functions(before, after)
     if cluster_id and (former := before.directory.catalog.cluster_id) not in ("", cluster_id):
         recovered = catalog.recovered | {former: before.directory.next_number}
         catalog = structs.replace(catalog, recovered=recovered)
-    if records.stored or records.dropped:  # homes may follow, which concerns the same groups
+    # Users' home databases may change along with these records, but that affects only the same
+    # groups.
+    if records.stored or records.dropped:
         numbers = (*records.dropped, *(record.number for record in records.stored))
         earlier = filter(None, map(before.directory.numbered, numbers))
         needing = {record.group for record in (*earlier, *records.stored)}
@@ -125,7 +128,7 @@ def _revokes(change: UserChange, before: Users, after: Users) -> bool:
 
 
 def difference(known: SharedState | None, state: SharedState, group: int) -> SharedStateDelta:
-    """The copy for a group that has the state ``known``; without one, the whole state."""
+    """The delta from ``known`` to ``state`` for a group; the whole state if ``known`` is None."""
     known, directory = known or _NOTHING, state.directory
     users = _users(known.users, state.users)
     return SharedStateDelta(
@@ -197,7 +200,9 @@ def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
     was, now = directory.catalog.group(copy.group), copy.catalog.group(copy.group)
     if now is None or copy.catalog.version <= version or copy.since not in (0, version):
         return None
-    if now.started and not version:  # a copy would bring its databases back empty
+    # The group had started, but now has no state. Applying the copy would recreate its databases
+    # empty.
+    if now.started and not version:
         raise refused(
             f"Group {copy.group} has lost its directories. Put them back, or else give it up: "
             f"rayft restore BACKUPS --lost_group {copy.group}",
@@ -229,7 +234,7 @@ def _placed(record: DatabaseRecord, directory: DatabaseDirectory, group: int) ->
     if own.created_ms != record.created_ms and group in (own.group, record.group):
         raise diverged(group)
     if record.lost_group and own.group != group and own.move_count < record.move_count:
-        return record  # its group was given up, and it begins empty in another one
+        return record  # the database's group was lost, and it starts empty in another group
     if (own.group == group) != (record.group == group) and own.move_count < record.move_count:
         raise refused(  # a move ends only after both of its groups have logged it
             f"Group {group} has lost the move of the database '{record.name}' to group "

@@ -39,7 +39,10 @@ class GroupStatus(Struct, frozen=True):
 
 
 def awaiting(groups: Iterable[int]) -> bytes:
-    """The head of a reply that has the gateway publish a change: a byte for each awaited group."""
+    """Encode the ``Reply.head`` that tells the gateway to publish a change to the other groups.
+
+    It has one byte for each group that the gateway must wait for.
+    """
     return bytes(sorted({FIRST_GROUP, *groups}))
 
 

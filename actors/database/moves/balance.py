@@ -26,7 +26,7 @@ def planned(
     room: Mapping[int, float] | None = None,
     sizes: Mapping[int, int] = MappingProxyType({}),
 ) -> dict[int, int]:
-    """The targets of the databases that are to move, by their numbers. Raises ``GraphError``.
+    """Plan moves, and return the target group by database number. Raises ``GraphError``.
 
     With ``emptied``, only the databases of that group move. Moves in the queue count as done.
     ``room`` has the free bytes of each group that serves; the others neither give nor get

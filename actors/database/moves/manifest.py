@@ -13,7 +13,7 @@ class MoveManifest(Struct, frozen=True):
     """A frozen database as of ``index`` in the log of its source."""
 
     index: int
-    records: tuple[DatabaseRecord, ...]  # its own, and then those of its branches
+    records: tuple[DatabaseRecord, ...]  # the database's record, followed by its branches'
     branch_ids: tuple[int, int]  # see ``ServerDatabase.branch_ids``
     backlogged: tuple[int, ...]  # the numbers of the databases with trigger backlogs
     keys: dict[bytes, bool]  # whether each idempotency key was committed, the oldest first
@@ -22,7 +22,11 @@ class MoveManifest(Struct, frozen=True):
     tops: dict[int, bytes] = {}
 
     def records_with(self, shared: DatabaseRecord) -> list[DatabaseRecord]:
-        """The records, with names and settings from the target's possibly newer ``shared``."""
+        """The records for the target group to store.
+
+        Names and settings come from ``shared``, the target's own record of the database, which may
+        be newer.
+        """
         own, *branches = self.records
         records = [shared.with_graph_fields_of(own)]
         for branch in branches:

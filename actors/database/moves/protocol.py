@@ -68,12 +68,15 @@ class Look(_MoveStepBase, frozen=True):
 
 
 class Fetch(_MoveStepBase, frozen=True):
-    """Ask the source for a piece of a copy. Piece 0 begins a copy without the ``known`` blocks."""
+    """Ask the source for the next batch of blocks of a copy.
+
+    Piece 0 starts a new copy, which skips the ``known`` blocks.
+    """
 
     copy: int
     piece: int
     known: bytes = b""
-    # The format in force in the target. A gateway of release 0.6.0 does not pass it on.
+    # The target group's current format version. A gateway of release 0.6.0 does not send it.
     target_format: int = formats.GROUPS
 
 
@@ -84,7 +87,7 @@ class Store(_MoveStepBase, frozen=True):
 
 
 class Advance(_MoveStepBase, frozen=True):
-    """Have a group go on to a stage, if that can follow its own."""
+    """Have a group advance to ``stage``, if that may follow the group's current stage."""
 
     stage: MoveStage
     top: bytes = b""
@@ -100,8 +103,8 @@ class MoveAnswer(Struct, frozen=True, omit_defaults=True):
     obstacle: str = ""  # why the step must be sent again a little later
     data: bytes = b""  # blocks, or their names
     ends_round: bool = False  # all blocks of one state of the database have been sent
-    top: bytes = b""  # set if that state is the frozen one
-    format: int = formats.GROUPS  # in force in the group, in the answer to ``Look``
+    top: bytes = b""  # the name of the top block; set only once the frozen state has been sent
+    format: int = formats.GROUPS  # the group's format version; set in the answer to ``Look``
 
 
 def stage_of(transit: Transit | None, move: Move) -> MoveStage:

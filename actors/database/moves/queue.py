@@ -37,7 +37,10 @@ _FAILED_MAX: Final = 16
 
 
 class AddMoves(Struct, frozen=True, tag=True):
-    """Give databases new targets, by their numbers. A move that only waits is replaced."""
+    """Queue moves. ``targets`` maps database numbers to groups.
+
+    An earlier move of the same database is replaced if it has not started.
+    """
 
     targets: dict[int, int]
 
@@ -89,7 +92,10 @@ def decide_moves(change: MoveChange, directory: DatabaseDirectory) -> DirectoryC
 def settle_moves(
     directory: DatabaseDirectory, lost: int, moved: Mapping[int, bool]
 ) -> DirectoryChange:
-    """End the moves of a lost group. ``moved`` says by their ids which running ones are done."""
+    """End the moves of a lost group.
+
+    ``moved`` maps the id of each running move to whether it counts as completed.
+    """
     kept = (m for m in directory.catalog.moves if m.id or lost not in (m.source, m.target))
     catalog, stored = structs.replace(directory.catalog, moves=tuple(kept)), []
     for identity, is_done in moved.items():

@@ -11,11 +11,13 @@ from typing import Final
 
 __all__ = ["Rounds"]
 
-# After a round of this duration, a further one would gain nothing that clients notice.
+# A copy round of at most this duration is short enough to freeze the database. Another round would
+# not noticeably shorten the pause of writes.
 _SHORT_SECONDS: Final = 0.1
 # The longest round after which the database is frozen, once rounds no longer get shorter.
 _STEADY_SECONDS_MAX: Final = 1.0
-# From this round on, the higher limit applies, and rounds need not have stopped getting shorter.
+# From round ``_LATE_ROUND`` on, any round of up to ``_LATE_SECONDS_MAX`` leads to the freeze, even
+# if rounds are still getting shorter.
 _LATE_ROUND: Final = 8
 _LATE_SECONDS_MAX: Final = 3.0
 
@@ -36,7 +38,7 @@ class Rounds:
         self._last_seconds, is_late = seconds, self._number >= _LATE_ROUND
         if _SHORT_SECONDS < seconds < before and not is_late:
             return False
-        # A round of one piece is as short as these hosts can make it.
+        # A round that copied at most one piece cannot get any shorter, however long it took.
         return self._pieces <= 1 or seconds <= (
             _LATE_SECONDS_MAX if is_late else _STEADY_SECONDS_MAX
         )

@@ -1,4 +1,4 @@
-"""Puts together a process's end of the exchange of parts, in a server and in a reader."""
+"""Builds the ``Exchange`` through which a server or a reader takes part in parallel reads."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def server_exchange(
     readers: Readers,
     peers: Callable[[], Collection[int]],
 ) -> tuple[Exchange, Relay]:
-    """A server's own end, and its relay. ``peers`` gives the other members that it reaches now."""
+    """Build a server's ``Exchange`` and ``Relay``. ``peers`` returns the reachable members."""
     relay = Relay(
         host.server_id,
         lambda note: exchange.receive(note),
@@ -52,6 +52,9 @@ def reader_exchange(
     executor: Callable[[], Executor],
     send: Callable[[PartNote], None],
 ) -> Exchange:
-    """A reader's end. It helps with one thread, since the other cores have readers, too."""
+    """Build a reader's ``Exchange``.
+
+    A reader helps other processes with only one thread, since the other cores have readers, too.
+    """
     helper = Helper(runtime, threads.one(), lambda: views, in_lane, executor, send)
     return Exchange(runtime, threads, helper, send, lambda is_asked: True, 1)

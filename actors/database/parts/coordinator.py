@@ -1,9 +1,10 @@
 """Assigns the parts of one run of a parallel read, in the process that has the statement.
 
-This process's threads are one worker, and each helper that has the state is another. A part goes to
-the worker with the fewest for its slots. The coordinator repeats its ``Hold`` while it waits, and
-each answer lists the helper's parts. So it notices a lost note and a lost helper alike, and gives
-those parts to others.
+This process's threads count as one worker. Each *helper*, another process that has the same state
+of the graph, is a further worker. A part goes to the worker with the fewest parts per thread. While
+it waits, the coordinator keeps resending its ``Hold`` message, and each helper answers with the
+parts that it is running. The coordinator thus notices both lost messages and lost helpers, and
+reassigns their parts.
 """
 
 from __future__ import annotations
@@ -41,14 +42,17 @@ __all__ = ["Coordinator", "Inbox", "Poll"]
 # A ``Hold`` is resent every ``REPEAT_SECONDS``. A helper that does not answer for
 # ``SILENT_SECONDS`` loses its parts.
 REPEAT_SECONDS, SILENT_SECONDS = 0.1, 1.5
-# The reordering window: a note may be overtaken by one that was sent up to this much later.
+# The reordering window: a message may be overtaken by one that was sent up to this time later.
 OVERTAKEN_SECONDS = 0.5
-# A larger task, which has large parameters, is not worth sending with each part.
+# The size limit of an encoded task. A task with larger parameters is not worth sending to helpers
+# with each part.
 TASK_BYTES_MAX = 256 << 10
-# After this many losses, a part may itself be their cause, and is handed back to the statement.
+# A part that was lost this number of times may itself be the cause, so it is handed back for the
+# statement to run.
 LOSSES_MAX = 2
 
-# Holds notes, and the parts that local threads have run, with their processor and elapsed seconds.
+# A coordinator's queue. It receives helpers' messages, and each part that a local thread has
+# finished, with its processor time and elapsed time.
 Inbox = SimpleQueue[PartNote | tuple[WorkerPart, float, float]]
 
 
@@ -105,12 +109,15 @@ class _Sent:
 class _Worker:
     slots: int = 0
     is_near: bool = False
-    unanswered_since: float | None = None  # the age of the oldest ``Hold`` since its last answer
+    # The age of the read when the oldest unanswered ``Hold`` was sent.
+    unanswered_since: float | None = None
     parts: dict[int, _Sent] = field(default_factory=dict)
 
 
 class Coordinator:
-    """The queue of one run (``graph/cypher/runtime/workers.py``). It belongs to its statement.
+    """The work queue of one parallel run (``graph/cypher/runtime/workers.py``).
+
+    Only its statement uses it.
 
     Args:
         poll: has the answers of the helpers so far; None if only this process's threads work.
@@ -145,7 +152,7 @@ class Coordinator:
         return self._slots_here() + sum(helper.slots for helper in self._helpers.values())
 
     def _slots_here(self) -> int:
-        """The threads that work here: fewer for each reader of the same server that helps."""
+        """The number of local threads to use, reduced for each helping reader of this server."""
         near = sum(helper.slots for helper in self._helpers.values() if helper.is_near)
         threads = self._threads.count if self._is_asked or self._gain.pays() else 0
         return max(threads - near, self._beside_readers if near else 0)
@@ -169,7 +176,7 @@ class Coordinator:
         if self._poll is not None:
             self._poll.send(PartNote(self._poll.everyone, Release(self._poll.hold.read)))
         self._closed()
-        # Parts refer to their run, which refers to this queue.
+        # Break the reference cycle: parts refer to their run, which refers to this queue.
         self._waiting, self._back, self._helpers = deque(), [], {}
         self._poll, self._inbox = None, SimpleQueue()
 
@@ -204,7 +211,10 @@ class Coordinator:
         self._threads.submit(partial(_run, part), done)
 
     def _send(self, address: Address) -> None:
-        """Send the first waiting part to a helper, or find that no part can be sent."""
+        """Send the first waiting part to a helper.
+
+        If its task is too large or cannot be encoded, stop using helpers for this run.
+        """
         assert self._poll is not None, "helpers have answered it"
         task = b""
         with suppress(GraphError, ValueError):
@@ -243,7 +253,10 @@ class Coordinator:
         self._lose(helper, old.difference(holding.running))
 
     def _look_at_helpers(self, age_seconds: float) -> None:
-        """Take the parts away from silent helpers. A ``Hold`` of this age has just left."""
+        """Reassign the parts of helpers that no longer answer.
+
+        ``age_seconds`` is the age of the read at which the latest ``Hold`` was sent.
+        """
         for helper in self._helpers.values():
             if helper.unanswered_since is None:
                 helper.unanswered_since = age_seconds

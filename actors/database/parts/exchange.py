@@ -1,4 +1,4 @@
-"""One process's end of the exchange of parts: it coordinates its own reads, and helps with others.
+"""A process's endpoint for parallel reads: it coordinates its own, and helps with others'.
 
 It is the engine's ``Workers`` (``graph/cypher/runtime/workers.py``), in a server and in a reader.
 """
@@ -22,7 +22,8 @@ from rayft.actors.database.rpc.part_notes import Hold, PartNote, Release, RunPar
 
 __all__ = ["Exchange"]
 
-# The timeouts for the helpers' first answers: when all servers are asked, and only the local one.
+# The timeouts for the helpers' first answers: ``FAR_SECONDS`` if all servers are asked, and
+# ``NEAR_SECONDS`` if only this server's processes are.
 FAR_SECONDS, NEAR_SECONDS = 0.3, 0.05
 _LOOK_SECONDS = 0.01
 
@@ -48,10 +49,10 @@ class Exchange:
         self.helper = helper
         self._runtime, self._threads, self._send = runtime, threads, send
         self._has_helpers, self._beside_readers = has_helpers, beside_readers
-        self._inboxes: dict[int, Inbox] = {}  # by read
+        self._inboxes: dict[int, Inbox] = {}  # by the id of the parallel read
 
     def within(self, runtime: Runtime) -> Runtime:
-        """The runtime with these workers, if there are threads."""
+        """A copy of ``runtime`` with this exchange as its workers; unchanged without threads."""
         return replace(runtime, workers=self) if self._threads.count else runtime
 
     def receive(self, note: PartNote) -> None:
@@ -69,7 +70,9 @@ class Exchange:
         return self._runtime.thread_time()
 
     def open(self, owner: OpenTransaction, root: object, *, is_asked: bool) -> Coordinator:
-        if owner.view is None or owner.view.root is not root:  # as in a trigger
+        # The graph is not the transaction's snapshot (as in a trigger), so nothing runs in
+        # parallel.
+        if owner.view is None or owner.view.root is not root:
             return Coordinator(NO_THREADS, None, is_asked=False)
         view = self._shared_view(owner, is_asked)
         if view is None:
@@ -87,7 +90,8 @@ class Exchange:
     def common_view(self, transaction: OpenTransaction) -> View | None:
         """A state that all helpers have or will have, for a transaction that has read nothing yet.
 
-        That is its own view, or a newer one if helpers have applied more than that shows.
+        This is the transaction's own view, or a newer view if a helper has already applied later
+        log entries.
         """
         return self._newer_view(transaction) or transaction.view
 
@@ -110,11 +114,15 @@ class Exchange:
                 with suppress(Empty):
                     found = own.get(timeout=_LOOK_SECONDS)
                     return None if found is None else View(found.root, index)
-                in_lane(views.serve)  # a follower puts entries off until it has another task
+                # A follower defers applying log entries until it gets another task.
+                in_lane(views.serve)
         return None
 
     def _shared_view(self, transaction: OpenTransaction, is_asked: bool) -> View | None:
-        """A transaction's view, if other processes may have it. A past state is in no other."""
+        """A transaction's view if helpers may have the same one, and otherwise None.
+
+        A past state exists only in the process that built it.
+        """
         is_shared = transaction.position is None and self._has_helpers(is_asked)
         return transaction.view if is_shared else None
 

@@ -39,7 +39,7 @@ READS_MAX, PARTS_MAX = 64, 64
 @dataclass(slots=True, eq=False)
 class _Read:
     coordinator: Address
-    hold: Hold  # the newest
+    hold: Hold  # the newest ``Hold`` message
     heard_at: float
     is_settled: bool = False  # ``root`` is final
     is_dropped: bool = False
@@ -124,7 +124,8 @@ class Helper:
         with self._lock:
             read = self._reads.get(part.read)
             if read is None or read.root is None or len(read.running) >= PARTS_MAX:
-                return  # its next ``Holding`` does not list the part, which then goes elsewhere
+                # Drop the part: the next ``Holding`` omits it, so the coordinator reassigns it.
+                return
             read.running.add(part.number)
         self._threads.submit(partial(self._run, read, read.root, part))
 

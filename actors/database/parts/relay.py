@@ -1,6 +1,6 @@
-"""A server passes on the notes about parts: between its readers, itself, and other servers.
+"""Relays the messages of parallel reads between a server, its readers and other servers.
 
-A note to every process of a server goes to its readers, or to the server itself if it has none.
+A message for all processes of a server goes to its readers, or to the server if it has none.
 """
 
 from __future__ import annotations

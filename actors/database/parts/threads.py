@@ -20,7 +20,7 @@ from rayft.actors.database.execution.runtime import Task
 
 __all__ = ["NO_THREADS", "PartThreads", "ThreadGain"]
 
-# Parts hold the interpreter's lock for a third of their time or more, so further threads only wait.
+# Parts hold the GIL for at least a third of their time, so more threads than this would only wait.
 THREADS_MAX = 4
 # After parts have run for ``JUDGED_SECONDS`` in total, a statement keeps the threads only if they
 # have kept ``CORES_MIN`` cores busy on average.
@@ -39,8 +39,8 @@ class PartThreads:
         return PartThreads(min(self.count, 1), self._new_pool)
 
     def submit(self, task: Task, done: Callable[[float, float], None] = lambda *_: None) -> None:
-        """Run a task, and then give ``done`` its processor seconds and its elapsed ones."""
-        # The context has the statement's ``CacheShare``.
+        """Run a task, and then call ``done`` with its processor time and its elapsed time."""
+        # Copy the context variables, because they hold the statement's ``CacheShare``.
         self._pool.submit(copy_context().run, _run, task, done, current_own_log())
 
 
@@ -58,7 +58,7 @@ def _run(task: Task, done: Callable[[float, float], None], own_log: OwnLog | Non
 
 
 class ThreadGain:
-    """The times of one statement's parts in ``count`` threads."""
+    """Measures whether running one statement's parts in ``count`` threads speeds it up."""
 
     def __init__(self, count: int) -> None:
         self._count = count
@@ -69,7 +69,10 @@ class ThreadGain:
         self._elapsed += elapsed
 
     def pays(self) -> bool:
-        """Whether the threads are faster than the statement's own thread, which calls this."""
+        """Whether to keep using the threads for this statement.
+
+        Call it in the statement's thread.
+        """
         is_judged = self._elapsed > JUDGED_SECONDS
         is_vain = is_judged and self._count * self._seconds < CORES_MIN * self._elapsed
         return self._count > 1 and not is_vain and not has_other_long_tasks()

@@ -28,7 +28,7 @@ _LENGTH: Final = struct.Struct("<I")
 
 
 class Mark(NamedTuple):
-    """Where a state of a graph begins in the log, and how large the graph is then."""
+    """The log index and time at which a state of a graph began, and the graph's size then."""
 
     log_index: int
     time_ms: int  # since 1970; never less than that of an earlier state

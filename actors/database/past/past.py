@@ -7,8 +7,9 @@ deletion or a new index is never replayed.
 Servers may divide a past into different periods. They agree on ``Past.oldest``, which only log
 entries move, and all of them have every state from there on.
 
-The states that a database had in other groups have negative indexes, in the same order. Its *stays*
-translate between those and the bookmarks that clients got there.
+The states that a database had in other groups have negative indexes, in the same order. A ``Stay``
+records the database's time in one such group, and translates between these indexes and the
+bookmarks that clients got there.
 """
 
 from __future__ import annotations
@@ -50,12 +51,13 @@ _ROW_WORK: Final = 8
 _STEP_WORK: Final = 24
 _BYTES_PER_WORK: Final = 8
 
-# The numbers of a past's roots in checkpoints: one list of periods, and two roots for each period.
+# The size of each database's range of root numbers in checkpoints. A past uses one number for its
+# list of periods, and two for each period.
 _NUMBERS_PER_DATABASE: Final = 2**28
 
 
 class Period(Struct, array_like=True, gc=False):
-    """The states from a retained root up to the next one."""
+    """A section of a database's past: a retained snapshot, and the states until the next one."""
 
     serial: int  # counts a database's periods from 1
     start: Mark  # the position of the retained root
@@ -63,7 +65,8 @@ class Period(Struct, array_like=True, gc=False):
     graph_bytes: int  # an estimate of the retained root's whole size
     work: int = 0  # the estimated cost of replaying the journal
     first_ms: int = 0  # the time of the journal's first record
-    # Its root and its journal have the triggers with their backlogs, and without their errors.
+    # Whether the period's root and journal include the triggers and their backlogs. Triggers'
+    # errors are never included.
     has_triggers: bool = False
     shift: int = 0  # is added to the log indexes in the journal
 
@@ -74,7 +77,7 @@ class Stay(NamedTuple):
     group: int
     first: int
     last: int
-    shift: int  # is added to these log indexes to give those of the past
+    shift: int  # added to the group's log indexes to get the indexes used in the past
 
 
 class _StoredPast(Struct, array_like=True):
@@ -100,7 +103,8 @@ def retained(root: Root, *, with_triggers: bool) -> Root:
 def reset_root(earlier: Root, present: Root, *, with_backlogs: bool) -> Root:
     """The graph after a reset: a fork of an earlier one that reuses no id allocated since.
 
-    The runs of triggers that waited then must happen again, because the reset undoes their writes.
+    The runs of triggers that were waiting in the earlier state must happen again, because the reset
+    undoes their writes.
     """
     root = earlier.fork()
     root.skip_ids_of(present)
@@ -122,7 +126,7 @@ class Past:
         self.number = number
         self.oldest = Mark(0, 0)
         self.periods: tuple[Period, ...] = ()
-        self.stays: tuple[Stay, ...] = ()  # before the last move, the oldest first
+        self.stays: tuple[Stay, ...] = ()  # the groups that held the database before, oldest first
         self.arrived = 0  # the log index at which the database moved here
         self.sizes: dict[int, int] = {}  # the bytes of periods by their serials (``space.py``)
         self.measured = b""  # the ``stored_name`` at which ``sizes`` was measured
@@ -131,18 +135,18 @@ class Past:
 
     @property
     def latest(self) -> Mark:
-        """Where the present state of the database began."""
+        """The log position and time at which the database's current state began."""
         return self.periods[-1].end
 
     # ----------------------------------------------------------------- recording
 
     def restart(self, index: int, time_ms: int, root: Root, *, with_triggers: bool) -> None:
-        """Let the past begin with the graph ``root``, which a log entry has left."""
+        """Forget all earlier states, and start from ``root``, the graph after entry ``index``."""
         self.retain(index, time_ms, root, with_triggers=with_triggers)
         self.forget(self.latest)
 
     def retain(self, index: int, time_ms: int, root: Root, *, with_triggers: bool) -> None:
-        """Begin a period with the graph ``root``, which a log entry has left."""
+        """Begin a new period with ``root``, the graph after log entry ``index``."""
         self._begin_period(self._mark(index, time_ms, root), root, with_triggers)
 
     def record(
@@ -154,7 +158,7 @@ class Past:
         *,
         with_triggers: bool,
     ) -> None:
-        """Record that a log entry has applied write sets, and has left the graph ``root``."""
+        """Record the write sets of log entry ``index``, which have produced the graph ``root``."""
         period, kept = self.periods[-1], []
         work = period.work + sum(map(len, write_sets)) // _BYTES_PER_WORK
         for encoded in write_sets if work <= WORK_MAX else ():
@@ -164,12 +168,14 @@ class Past:
             if write_set.steps or changes:
                 work += _work(write_set, root)
                 has_more = write_set.capture or write_set.projections or write_set.triggers
-                # The journal may move to a group whose servers do not know matrices yet.
+                # Re-encode write sets with matrices too: the journal may move to a group whose
+                # servers cannot read that encoding yet.
                 is_reencoded = has_more or has_matrices(encoded)
                 kept.append(
                     encode(WriteSet(write_set.steps, triggers=changes)) if is_reencoded else encoded
                 )
-        # Servers must agree on the first state with triggers, even of an entry that is not kept.
+        # All servers must agree on the first state that includes triggers, so it starts a new
+        # period even if this entry has nothing to journal.
         if work > WORK_MAX or (with_triggers and not period.has_triggers):
             self.retain(index, time_ms, root, with_triggers=with_triggers)
         elif kept:
@@ -178,7 +184,8 @@ class Past:
             period.end, period.work, period.first_ms = mark, work, period.first_ms or mark.time_ms
 
     def _mark(self, index: int, time_ms: int, root: Root) -> Mark:
-        # The log's times are rounded down. No state may have a write from after its moment.
+        # The log's times are rounded down, so add a millisecond. Otherwise a read as of some moment
+        # could see a write from just after it.
         time_ms = max(time_ms + 1, self.latest.time_ms if self.periods else 0)
         return Mark(index, time_ms, root.node_count, root.relationship_count)
 
@@ -204,7 +211,11 @@ class Past:
         self.stays = tuple(s for s in self.stays if s.last + s.shift >= self.oldest.log_index)
 
     def arrive(self, group: int, last: int, index: int) -> None:
-        """Renumber a past that ends at ``last`` in a group's log and resumes here at ``index``."""
+        """Renumber the past of a database that has moved here from ``group``.
+
+        The past ends at index ``last`` of that group's log, and continues at ``index`` of this
+        group's log.
+        """
         by = -last - 1
         stays = *self.stays, Stay(group, self.arrived, last, 0)
         self.stays = tuple(stay._replace(shift=stay.shift + by) for stay in stays)
@@ -279,7 +290,10 @@ class Past:
     # ----------------------------------------------------------------- checkpoints
 
     def _numbers(self, serial: int) -> tuple[int, int]:
-        """The numbers of a period's root and journal. The serial 0 has the list of periods."""
+        """The checkpoint numbers of a period's root and journal.
+
+        Serial 0 is reserved for the list of periods.
+        """
         place = serial and 1 + serial % (_NUMBERS_PER_DATABASE // 2 - 1)
         number = FIRST_NUMBER - self.number * _NUMBERS_PER_DATABASE - 2 * place
         return number, number - 1
@@ -290,7 +304,7 @@ class Past:
             self._shelf.put(self._numbers(serial)[1], as_root(journal))
 
     def save(self) -> None:
-        """Put the list of periods and the open journal on the shelf, for a checkpoint."""
+        """Store the list of periods and the open journal in the ``Shelf``, for a checkpoint."""
         self._save_journal()
         listed = msgpack.encode(_StoredPast(self.oldest, self.periods, self.stays, self.arrived))
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
@@ -314,7 +328,7 @@ class Past:
 
     @property
     def stored_name(self) -> bytes:
-        """A hash that changes when a checkpoint stores another past; empty if none has one."""
+        """A hash of this past as the newest checkpoint stores it; empty if it is not stored."""
         listed = self._shelf.stored.get(self._numbers(0)[0])
         return listed.top if isinstance(listed, StoredGraph) else b""
 

@@ -51,14 +51,15 @@ class Pasts:
     def in_turn(self, count: int) -> list[Past]:
         """Return up to ``count`` pasts, round-robin across calls."""
         found = list(islice(self._by_number.values(), count))
-        if len(found) < len(self._by_number):  # other threads must find each of them meanwhile
+        # Rotate by building a new dictionary, so that other threads never miss an entry.
+        if len(found) < len(self._by_number):
             self._by_number = dict(islice(self._by_number.items(), count, None)) | self._by_number
         return found
 
     def begin(
         self, number: int, index: int, time_ms: int, root: Root, *, with_triggers: bool
     ) -> None:
-        """Let a database's past begin with ``root``. An earlier one must have ended."""
+        """Start a database's past at ``root``. Any earlier past of it must have been ended."""
         past = Past(number, self.shelf)
         past.restart(index, time_ms, root, with_triggers=with_triggers)
         self._by_number[number], self._unsaved[past] = past, None
@@ -76,7 +77,7 @@ class Pasts:
             self._built = {state: used for state, used in self._built.items() if state.past != past}
 
     def load(self, number: int, roots: Roots) -> Past | None:
-        """Take a database's past from among some roots. Raises ``CorruptionError``."""
+        """Load a database's past from ``roots``, if they have one. Raises ``CorruptionError``."""
         shelf = Shelf()
         shelf.restore(roots, {})
         if not (past := Past(number, shelf)).load():
@@ -86,7 +87,7 @@ class Pasts:
         return past
 
     def take_over(self, number: int, others: Pasts) -> None:
-        """Replace a database's past by the one in ``others``, which loses it."""
+        """Replace a database's past by the one in ``others``, and remove it from ``others``."""
         self.end(number)
         if (past := others._by_number.pop(number, None)) is not None:
             past.move_to(self.shelf)
@@ -143,13 +144,13 @@ class Pasts:
     # ----------------------------------------------------------------- checkpoints
 
     def save(self) -> None:
-        """Put all that has changed on the shelf, for a checkpoint."""
+        """Store all changed pasts in the ``Shelf``, for the next checkpoint."""
         for past in self._unsaved:
             past.save()
         self._unsaved.clear()
 
     def restore(self, records: Iterable[DatabaseRecord]) -> None:
-        """Take the pasts of these databases from the shelf, which has restored a checkpoint."""
+        """Load these databases' pasts, after the ``Shelf`` has been restored from a checkpoint."""
         found, self.damaged = {}, set()
         for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
             try:

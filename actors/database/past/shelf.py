@@ -1,4 +1,4 @@
-"""Where the roots of all pasts are kept: in memory until a checkpoint has them, then only there."""
+"""Holds the roots of all pasts: in memory until a checkpoint stores them, and then on disk."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ FIRST_NUMBER = -(2**41)  # the highest number of a root on a shelf
 
 
 class Shelf:
-    """Roots that never change, under numbers that no database has.
+    """Stores the immutable roots of all pasts, under numbers that no database uses.
 
     Only the state machine's thread changes it. Any thread may call ``get``.
     """
 
     def __init__(self) -> None:
         self.stored: Roots = {}  # the roots in the newest checkpoint
-        self.changes: dict[int, Root | StoredRoot | None] = {}  # since then; None if removed
+        # The roots changed since that checkpoint; None for a removed one.
+        self.changes: dict[int, Root | StoredRoot | None] = {}
         self.removed_count = 0
 
     def get(self, number: int) -> Root | StoredRoot | None:

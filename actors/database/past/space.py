@@ -26,7 +26,9 @@ _DEFAULT_GRAPHS: Final = 2
 def measure(
     present: object, periods: Mapping[int, Sequence[object]], check: Callable[[], None]
 ) -> dict[int, int]:
-    """The bytes of each period, given its roots by its serial. Only stored roots count.
+    """Measure the bytes of each period. ``periods`` maps serials to roots.
+
+    Only roots that a checkpoint has stored are counted.
 
     Any thread may call it. It reads only directory blocks. Raises ``CorruptionError``.
     """

@@ -51,13 +51,14 @@ class Recipe:
     root: Root | StoredRoot  # the graph at ``start``, which is no later than the position
     start: Mark
     journal: Root | StoredRoot | None
-    end: Mark  # the start of the state behind the journal's last one
+    end: Mark  # the start of the state that follows the journal's last state
     present: Root  # the committed graph
     shift: int  # the offset of the journal's log indexes
 
     def build(self, check: Callable[[], None] = lambda: None) -> PastState:
         """Replay the journal up to the position. ``check`` is called often, and may raise."""
-        # Search indexes are not stored. Building them for each state could take minutes.
+        # Borrow the present graph's search indexes. They are not stored, and building them for each
+        # past state could take minutes.
         root = opened(self.root, partial(index_from, self.present)).fork()
         root.database = self.present.database
         start, end = self.start, self.end
@@ -87,7 +88,7 @@ class RetentionWindow(NamedTuple):
         return max(self.past.oldest.time_ms, self.now_ms - 1000 * self.record.past_seconds)
 
     def translated(self, position: PastPosition) -> PastPosition:
-        """A client's position by the indexes of the past. Raises ``GraphError``."""
+        """Translate a client's position to the past's own log indexes. Raises ``GraphError``."""
         if (found := self.past.translated(position, self.group)) is None:
             raise _unavailable(
                 f"The bookmark {position.text} is too old, or was issued by a group of servers "
@@ -112,7 +113,7 @@ class RetentionWindow(NamedTuple):
             raise self._too_old(position)
 
     def check_state(self, state: PastState, position: PastPosition) -> None:
-        """Raise ``GraphError`` if a state has been forgotten, or its time is over."""
+        """Raise ``GraphError`` if a state was forgotten, or is older than the retention period."""
         is_forgotten = state.past is not self.past or state.last_index < self.past.oldest.log_index
         if is_forgotten or state.end.time_ms < self.oldest_ms:
             raise self._too_old(position)
