@@ -7,8 +7,9 @@ a reader notices what is being written or was overwritten, and asks by a message
     slots    for each of the newest entries, by its index: where its data is
     ring     the data of those entries
 
-A reader looks at the board after it has received a request. The system calls that have carried the
-request make everything visible that the server wrote before the request's client heard of it.
+A reader looks at this memory, the *board*, only after it has received a request. The system calls
+that carried the request act as memory barriers, so the reader sees every commit that the server
+posted before acknowledging it to the client.
 """
 
 from __future__ import annotations
@@ -26,8 +27,8 @@ from rayft.actors.raft.messages import Entry, EntryKind
 
 __all__ = ["BOARD_BYTES", "Board", "Posting", "open_board", "shared_board"]
 
-# A reader applies the log twice a second at least. These suffice for that at the highest rates of
-# small writes.
+# The board's capacity in entries and in bytes. A reader applies the log at least twice a second, so
+# the board must hold half a second of small writes at their highest rate.
 SLOTS = 4_096
 RING_BYTES = 2**21
 ENTRY_BYTES_MAX = RING_BYTES // 8
@@ -52,7 +53,10 @@ class Posting(NamedTuple):
 
 
 class Board:
-    """Either end of a board. ``path`` is where other processes of this user and host open it."""
+    """The shared memory that a server writes and its readers read.
+
+    Other processes of the same user and host open it at ``path``.
+    """
 
     def __init__(self, memory: mmap.mmap | bytearray, path: str = "") -> None:
         self.path = path
@@ -62,7 +66,8 @@ class Board:
     def post(self, posting: Posting, entries: Sequence[Entry]) -> None:
         """Publish the server's state, and its newly committed entries."""
         memory, head = self._memory, _HEAD.pack(*posting)
-        # The head goes first, so that no reader shows an entry that another does not know of.
+        # Write the commit index first, so that no reader serves an entry that another reader does
+        # not yet know to be committed.
         memory[:_HEAD_BYTES] = head + _checksum(head)
         for entry in entries:
             size = len(entry.data)
@@ -76,7 +81,7 @@ class Board:
             memory[place : place + _SLOT_BYTES] = slot + _checksum(slot, entry.data)
 
     def posting(self) -> Posting | None:
-        """The server's state; None before the first one, and while it is being written."""
+        """The server's posted state; None before the first post, or during a post."""
         stored = self._memory[:_HEAD_BYTES]
         head = stored[:-_SUM_BYTES]
         return Posting(*_HEAD.unpack(head)) if stored[-_SUM_BYTES:] == _checksum(head) else None
@@ -98,7 +103,7 @@ class Board:
 
 
 def shared_board() -> Board | None:
-    """Make a board in memory that no file system has; None where the system has no such memory."""
+    """Create a board in anonymous shared memory; None if the system has no ``memfd_create``."""
     if sys.platform != "linux" or not hasattr(os, "memfd_create"):
         return None
     descriptor = os.memfd_create("rayft-board")

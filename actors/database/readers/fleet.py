@@ -44,7 +44,8 @@ ENTRIES_BYTES_MAX = 2**20
 START_BYTES_MIN = 96 * 2**20
 # The maximum number of readers started in one sweep.
 STARTED_AT_ONCE_MAX = 4
-# Readers are started up to these shares of the memory for queries: for reads, and for their parts.
+# The fractions of query memory up to which readers are started: for whole reads, and for helping
+# with parallel reads.
 READS_SHARE, PARTS_SHARE = 0.5, 0.25
 # A parallel read counts as running for this time after its last request for helpers.
 GOES_ON_SECONDS = 0.5
@@ -60,7 +61,7 @@ LEAVING_SWEEPS = 3
 # The timeout of the server's requests to its readers. A gateway waits one second for the result,
 # and the sweeps that check the timeout come twice a second.
 INFORMATION_SECONDS = 0.3
-# The lease that a sole voter posts. No server can restart within this time.
+# The lease duration that a sole voter gives its readers. It is shorter than any server restart.
 ALONE_LEASE_SECONDS = 0.25
 
 
@@ -113,7 +114,7 @@ class Fleet:
         return [link for link in self.links if link.is_ready(now)]
 
     def part_takers(self, only_ready: bool) -> dict[int, Callable[[PartNote], None]]:
-        """The functions that send notes about parts to the readers, by reader number."""
+        """The functions that send messages about parallel reads to readers, by reader number."""
         return {
             link.number: link.send_parts for link in (self.ready() if only_ready else self.links)
         }
@@ -132,7 +133,7 @@ class Fleet:
     def stop(self) -> None:
         """End all readers permanently.
 
-        Their reads are left to the gateways, as the server's are.
+        Gateways handle the interrupted reads as they do those of a lost server.
         """
         with self._lock:
             self._launcher, links, self.links = None, self.links, ()
@@ -140,7 +141,7 @@ class Fleet:
             link.process.stop()
 
     def post(self, entries: Sequence[Entry]) -> None:
-        """Publish the Raft core's state and its newly committed entries, before anything acts."""
+        """Publish the Raft state and newly committed entries to readers, before any effect."""
         if (board := self._board) is None:
             return
         core, reading, now = self._core, self._machine.reading, self._clock()
@@ -269,7 +270,7 @@ class Fleet:
         self._executor.memory.readers_bytes = sum(link.counted_bytes for link in self.links)
 
     def shrink(self, bytes_max: float) -> None:
-        """Stop idle readers, the least used first, until all take no more than ``bytes_max``."""
+        """Stop idle readers, the least used first, until the rest fit into ``bytes_max``."""
         for link in sorted(self.links, key=lambda one: one.report.read_seconds):
             is_idle = not (link.report.transactions or link.report.is_borrowing)
             if is_idle and self._executor.memory.readers_bytes > bytes_max:
@@ -355,8 +356,8 @@ class Fleet:
             self._snapshots.blocks.base.read(name)
 
     def _find_read_index(self, link: ReaderLink) -> None:
-        """Answer a reader's question by a linearizable read of the server's own."""
-        self.post(())  # which renews the lease of the only voter
+        """Find a read index for a reader, by running a linearizable read on this server."""
+        self.post(())  # this renews the readers' lease if this server is the only voter
         now, system = self._clock(), self._machine.replica.databases.system
         request = FindDatabase(read_only=True, staleness_ms_max=0)
         context = RequestContext(
@@ -385,7 +386,10 @@ class Fleet:
             self._announce()
 
     def _send_entries(self, link: ReaderLink, after: int, found: EntriesFound) -> None:
-        """Answer in the server loop, whose present step may have committed these entries."""
+        """Send a reader the entries that it asked for. Runs in the server loop.
+
+        The current step may have just committed them, so the commit index is posted first.
+        """
         self.post(())
         entries = None if found.entries is None else list(found.entries)
         link.send(messages.Entries(after, entries, found.committed))

@@ -38,7 +38,9 @@ class Waiting(Struct, eq=False, gc=False):
 
 
 class Following:
-    """The requests that wait for a state, and the log that leads there. One thread at a time.
+    """Applies the log in a reader, and holds requests until it has reached the index they need.
+
+    One thread at a time uses it.
 
     ``changed`` is called whenever the follower has a newer state, before any request goes on.
     """
@@ -61,7 +63,8 @@ class Following:
         self._arrived: list[Waiting] = []
         # Requests that need a read index, and arrived after the last one was requested.
         self._unasked: list[Waiting] = []
-        self._asked: list[Waiting] | None = None  # None if no question is under way
+        # The requests that await the pending read index; None if none was requested.
+        self._asked: list[Waiting] | None = None
         self._unapplied: list[Waiting] = []
         self._is_fetching = False
         self._lacks_checkpoint = False  # the server has neither the next entries nor a checkpoint
@@ -72,7 +75,8 @@ class Following:
 
     def serve(self) -> None:
         """Apply the committed entries, and resume the requests whose index has been applied."""
-        now = self._clock()  # before the board is read (``raft/lease.py``)
+        # The lease check needs a time taken before the board is read (``raft/lease.py``).
+        now = self._clock()
         posting = None if self._board is None else self._board.posting()
         if posting is not None and posting.commit_index > self.committed:
             self.committed = posting.commit_index
@@ -124,7 +128,8 @@ class Following:
     def on_entries(self, message: Entries) -> None:
         self._is_fetching = False
         self.committed = max(self.committed, message.committed)
-        if message.after != self._follower.replica.applied_index:  # a checkpoint was opened since
+        # The answer is stale: a checkpoint was opened after the entries were requested.
+        if message.after != self._follower.replica.applied_index:
             return
         if message.entries is None:
             self._lacks_checkpoint = not self._open_checkpoint()
@@ -145,7 +150,9 @@ class Following:
     def _open_checkpoint(self) -> bool:
         if not self._follower.open_checkpoint(self.committed):
             return False
-        for waiting in self._unapplied:  # the executor has not gone back with the follower
+        # Opening a checkpoint may move the graph back to an earlier index, but not the executor's
+        # users and functions. So requests wait until the graph has caught up again.
+        for waiting in self._unapplied:
             waiting.index = self.committed
         self._changed()
         return True

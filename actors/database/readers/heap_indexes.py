@@ -32,7 +32,7 @@ _ALGORITHMS = frozenset(algorithm_procedures())
 
 
 class _AbsentIndex(Index):
-    """An index that takes no entries, and refuses every search."""
+    """A placeholder index that stores no entries, and refuses every search."""
 
     __slots__ = ()
 
@@ -82,7 +82,7 @@ def drop_heap_indexes(root: Root) -> None:
 
 
 def may_search_heap_index(prepared: Prepared, root: Root) -> bool:
-    """Whether a statement's plan for ``root`` uses a heap index, or calls what could."""
+    """Whether a statement may use an in-memory index that readers lack, by plan or procedure."""
     absent = {index.info.kind for index in root.schema.stand_ins}
     harmless = ("gds.",) if FULLTEXT in absent else ("gds.", "db.index.fulltext.")
     if not all(name.startswith(harmless) for name in prepared.shape.analysed.calls - _ALGORITHMS):

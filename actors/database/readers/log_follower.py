@@ -29,13 +29,14 @@ class LogFollower:
     def open_checkpoint(self, index_max: int) -> bool:
         """Restart from a newer checkpoint, if there is one of at most ``index_max``.
 
-        Returns whether there was one. The entries behind it must then be fetched again.
+        Returns whether there was one. The entries after it must then be fetched again.
         """
         name = self._snapshots.newest()
         if name is None or not self._checkpoint_index < mark_of(name)[0] <= index_max:
             return False
         try:
-            if not self._snapshots.meta(name).is_checkpoint:  # the server replaces an image soon
+            # The snapshot is an old-style image, which the server soon replaces by a checkpoint.
+            if not self._snapshots.meta(name).is_checkpoint:
                 return False
             meta, roots = self._snapshots.read(name)
         except (FileNotFoundError, DirectoryRefused):

@@ -39,7 +39,7 @@ class _Message(Struct, tag=True, array_like=True, gc=False):
 
 
 class Asked(_Message):
-    """A request of the server, which has ``call`` in place of its id."""
+    """A request that the server forwards to a reader. ``call`` replaces the request's id."""
 
     call: int
     request: bytes  # as ``codec.encode_requests`` writes it
@@ -96,11 +96,12 @@ class Report(_Message):
     running: int  # statements in query threads
     # The reader has recently run a large statement, and may use its whole allowance.
     is_borrowing: bool
-    held: list[tuple[int, int]]  # the database and log index of each older explicit transaction
-    backups: int  # the total number begun
+    # (database number, log index) of the snapshot of each long-open explicit transaction.
+    held: list[tuple[int, int]]
+    backups: int  # the number of backups that the reader has begun
     read_seconds: float  # see ``QueryLog.read_seconds``
-    totals: list[tuple[int, TextTotals]]  # by the numbers of their databases
-    is_busy: bool = False  # its lane takes most of a core
+    totals: list[tuple[int, TextTotals]]  # query statistics, each with its database's number
+    is_busy: bool = False  # whether the reader's event loop uses most of a core
 
 
 class Logged(_Message):

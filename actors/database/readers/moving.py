@@ -38,11 +38,11 @@ _STATE_GONE = (
 
 
 class _Moved(MovedHead):
-    """A transaction that has only read."""
+    """The state of a transaction that leaves its reader. It has not written anything."""
 
     index: int
-    began_ns: int  # the time of day
-    seconds: float  # for which it has been open
+    began_ns: int  # the wall-clock time at which the transaction began
+    seconds: float  # how long the transaction has been open
     statements: list[Answered]
     obstacle: str  # why the statements cannot run again; empty if they can
 
@@ -72,7 +72,8 @@ def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: 
     """Begin the transaction that a ``Begin`` describes, and run its statement, in any thread."""
     request = context.request_as(Begin)
     moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
-    if request.read_only:  # the request has waited for its state in the state machine's thread
+    # A read-only request arrives here in the state machine's thread, which ``find`` requires.
+    if request.read_only:
         kept.find(moved.database, moved.index, partial(_adopt_read, executor, moved, context))
         return
     if not newest.term or newest.term != request.term:
@@ -107,7 +108,10 @@ def _adopt(
     context: RequestContext,
     _: bool,
 ) -> None:
-    """Adopt a transaction. Without ``kept``, its statements must give equal rows on ``newest``."""
+    """Continue a reader's transaction on the leader, on its original snapshot ``kept``.
+
+    If that is gone, the earlier statements run again on ``newest``, and must return the same rows.
+    """
     transaction, record, binder = context.transaction, context.database.record, executor.binder
     assert transaction is not None, "the dispatcher has opened it"
     view = newest if kept is None else structs.replace(kept, index=moved.index)

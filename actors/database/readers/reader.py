@@ -60,15 +60,16 @@ __all__ = ["Reader", "ReaderLinks"]
 
 # A reader that lags behind its server by this time or more takes no transactions.
 BEHIND_SECONDS = 0.4
-# The age at which an explicit transaction's state is reported to the server (``kept_views.py``).
+# Once an explicit transaction is this old, the server is asked to keep its snapshot
+# (``kept_views.py``).
 HELD_SECONDS = 0.03
-# Fractions of a core: the lane becomes busy above the first, and stops being busy below the second.
+# Hysteresis: a reader counts as busy once its loop uses 75 % of a core, until that falls to 30 %.
 BUSY_PARTS = (0.75, 0.3)
 # The caller id of the server's own requests. A gateway's key is odd.
 SERVER = 0
 
 _TRANSIENT = b"Neo.TransientError."
-_NO_IDS = IdAllocator(0, 0)  # for transactions in write mode, which write nothing here
+_NO_IDS = IdAllocator(0, 0)  # a dummy: transactions in write mode never write in a reader
 
 
 class ReaderLinks(Protocol):
@@ -137,15 +138,17 @@ class Reader(Keeper):
         self._is_current = False
         self._has_ticked = False
         self._is_busy = False
-        self._swept = (-inf, 0.0)  # when, and the lane's processor seconds until then
-        self._is_borrowing = False  # as the server was last told
-        self._running = 0  # likewise
-        self._held: list[tuple[int, int]] = []  # likewise
+        # The time of the last measurement, and the loop's total processor seconds at that time.
+        self._swept = (-inf, 0.0)
+        self._is_borrowing = False  # the value last reported to the server
+        self._running = 0  # the number of running statements, as last reported
+        self._held: list[tuple[int, int]] = []  # the snapshots in use, as last reported
         self._held_due = inf  # when to look for transactions whose states the leader must keep
         self._executor_index = -1  # the log index of the executor's users and functions
         self._functions: Mapping[str, bytes] | None = None
         self._directory: DatabaseDirectory | None = None
-        # The ids of the databases of earlier checkpoints that were in use at the last collection.
+        # The ``id()`` of each database of an earlier checkpoint that was still in use at the last
+        # garbage collection.
         self._old_ids: set[int] = set()
         self._collected = self.follower.replica.databases
         self._update()
@@ -218,7 +221,10 @@ class Reader(Keeper):
         self._transactions.close_clients(gateway)
 
     def _waiting(self, context: RequestContext) -> Waiting:
-        """The state that a request needs. Every request waits, so that revoked rights apply."""
+        """Determine how fresh the graph must be for a request.
+
+        Every request waits for the known commits, so that revoked privileges take effect.
+        """
         request, transaction = context.request, context.transaction
         if type(request) is Begin or type(request) is Backup:
             self._transactions.open(context)
@@ -229,7 +235,7 @@ class Reader(Keeper):
             return Waiting(context, self._begin, 0.0, request.index)
         if context.gateway == SERVER:
             return Waiting(context, self._answer_server)
-        # In write mode the leader would run the statement, which knows of all changes.
+        # A statement in write mode must see all commits, as it would on the leader.
         is_strict = transaction and transaction.may_write and type(request) is requests.Run
         return Waiting(context, self._go_on, 0.0 if is_strict else None)
 
@@ -292,7 +298,8 @@ class Reader(Keeper):
         assert view is not None, "the transaction has begun"
         if prepared.kind != "read" or prepared.mode is not Mode.RUN or prepared.in_transactions:
             return False
-        if prepared.is_parallel and type(context.request) is Begin:  # all servers take its parts
+        # A parallel query is divided among all servers, so the server must run it.
+        if prepared.is_parallel and type(context.request) is Begin:
             return False
         if not view.root.schema.stand_ins:
             return True
@@ -315,7 +322,7 @@ class Reader(Keeper):
         if transaction.may_write:
             is_fit &= has_state
         elif context.bound is not None and context.bound.writes:
-            is_fit = True  # it fails, as anywhere in read mode
+            is_fit = True  # run the write here, so that it fails with the usual read-mode error
         if is_fit:
             self._run(context)
         elif reply := self._decline(context):
@@ -333,14 +340,20 @@ class Reader(Keeper):
             self._report(is_borrowing=True)
 
     def _failure(self, context: RequestContext, error: Exception) -> Reply | None:
-        """Decline a statement that lacked memory, a thread or an index: a server may have them."""
+        """Build a failed statement's reply, or decline the statement so that a server runs it.
+
+        It is declined if it lacked memory, a thread or an index, which a server may have.
+        """
         reply = context.failure(error)
         has_lacked = context.prepared is not None and reply.head.startswith(_TRANSIENT)
-        # A server would look for the database by its name, and might find its successor.
+        # Do not decline if the database is gone: a server might find a new one of the same name.
         return self._decline(context) if has_lacked and context.database.is_available else reply
 
     def _decline(self, context: RequestContext) -> Reply | None:
-        """The reply that declines a statement; None if it was sent, and leaves results open."""
+        """Build the reply that declines a statement.
+
+        If the transaction has open results, send the reply here to keep them open, and return None.
+        """
         transaction = context.transaction
         assert transaction is not None, "it was opened"
         if type(context.request) in (Begin, ReadPart):
@@ -390,7 +403,8 @@ class Reader(Keeper):
         running = sum(one.stage is Stage.RUNNING for one in transactions)
         self._is_borrowing = is_borrowing or running > 0 or any(t.cursors for t in transactions)
         self._is_borrowing |= self.parts.helper.is_helping
-        if not is_borrowing:  # or the server would take each short wait for a constant load
+        # Otherwise the server would mistake a brief long statement for sustained load.
+        if not is_borrowing:
             self._running = running
         read_seconds, totals = executor.query_log.drain()
         report = messages.Report(
@@ -409,7 +423,7 @@ class Reader(Keeper):
         self._send(report)
 
     def _report_held(self, now: float) -> None:
-        """Name the states of the older explicit transactions to the server, if some are new."""
+        """Report the snapshots of long-open explicit transactions to the server, if any is new."""
         held, self._held_due = set[tuple[int, int]](), inf
         for one in self._transactions.all():
             if one.view is not None and not one.autocommit:
@@ -446,7 +460,8 @@ class Reader(Keeper):
         old_ids = {id(database) for database in in_use if not _belongs(database, databases)}
         if old_ids != self._old_ids or databases is not self._collected:
             self._old_ids, self._collected = old_ids, databases
-            memory.release()  # databases refer to one another, so only the collector frees them
+            # Databases refer to one another, so only the garbage collector frees them.
+            memory.release()
         memory.sweep(self.follower.replica.applied_index)
 
 

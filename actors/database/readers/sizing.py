@@ -25,7 +25,8 @@ BUSY_PART = 0.6
 CORES_PER_GATEWAY = 4
 # Every gateway process of a cluster watches every other one.
 GATEWAYS_MAX = 8
-# A further process takes 50 MiB and more, out of the tenth of the memory that servers leave free.
+# The machine memory required per gateway process. Each process takes 50 MiB or more, out of the 10
+# % of memory that servers leave free.
 BYTES_PER_GATEWAY = 2**30
 # The idle timeout: how long a reader is kept after it was last needed.
 KEPT_SECONDS = 300.0
@@ -69,8 +70,9 @@ class Demand:
 
     def __init__(self) -> None:
         self._average = 0.0
-        self._looked = -inf, 0.0  # the time, and ``read_seconds`` then
-        self._peaks: deque[tuple[float, int]] = deque()  # (time, readers), by falling readers
+        self._looked = -inf, 0.0  # the time and ``read_seconds`` of the last sample
+        # (time, readers needed) for a sliding-window maximum, in descending order of readers.
+        self._peaks: deque[tuple[float, int]] = deque()
 
     def wanted(self, running: int, read_seconds: float, most: int, now: float) -> int:
         """Add one sample, and return the number of readers wanted, up to ``most``.

@@ -1,10 +1,9 @@
 """Calls to actors of another Ray cluster, by way of the server on their host.
 
-A Ray handle works inside one Ray cluster alone. A host that cannot reach Ray's head runs a Ray of
-its own, and its server and gateways must still be known to those of the other hosts, and hear of
-them. So there a ``RemoteActor`` stands for a handle: ``actor.method.remote(...)`` goes through the
-port at which the actor's server listens for other hosts, and that server, the ``Switchboard``,
-passes it on to the actor by Ray.
+A Ray handle works only inside one Ray cluster. A host that cannot reach Ray's head runs its own Ray
+cluster, but its server and gateways must still talk to those of the other hosts. So a
+``RemoteActor`` replaces the handle: ``actor.method.remote(...)`` is sent to the TCP port of the
+server on the actor's host, whose ``Switchboard`` forwards the call through Ray.
 
 The bridge carries only the calls that introduce and watch actors; requests and Raft's messages have
 their own channels. A caller proves that it knows the cluster's Ray token, which would let it run
@@ -70,7 +69,7 @@ METHODS = frozenset(
 )
 # The limit on pending calls of one connection. Some stay open as long as their actor lives.
 CALLS_MAX = 10_000
-# A gateway that is not known to its server has died, unless the server has just started.
+# For this time after a server starts, an unknown gateway counts as unavailable instead of dead.
 INTRODUCED_SECONDS_MAX = 30.0
 
 
@@ -84,7 +83,7 @@ def bridge_secret() -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class RemoteActor:
-    """Stands for the handle of an actor that another Ray cluster has."""
+    """A proxy for the handle of an actor in another Ray cluster."""
 
     endpoint: str  # the address of the server on the actor's host: tcp:HOST:PORT
     key: int = 0  # a gateway's key, or 0 for the server itself
@@ -128,7 +127,7 @@ class _Line:
         self._lock = threading.Lock()
         self._numbers = itertools.count(1)
         self._calls: dict[int, Future[Any]] = {}
-        self._waiting: list[bytes] = []  # until there is a connection
+        self._waiting: list[bytes] = []  # frames to send once the connection is open
         self._connection: Connection | None = None
         self._running = False
 
@@ -144,7 +143,7 @@ class _Line:
             if self._connection is None:
                 self._waiting.append(frame)
             elif not self._connection.send(frame):
-                self._connection.close()  # the thread that receives ends all calls
+                self._connection.close()  # the receiving thread then fails all pending calls
             if not self._running:
                 self._running = True
                 threading.Thread(target=self._run, name="bridge", daemon=True).start()

@@ -5,9 +5,9 @@ it. A channel between two servers carries messages one way, from the one that co
 gateway, which always is the one that connects, carries requests and replies. After the handshake,
 the server loop itself receives (``poller.py``), into the same mailbox as Ray's threads do.
 
-Nothing rests on a channel. While there is none, Ray calls carry the messages; when one breaks, Raft
-repeats what it lost, a gateway sends its requests again (``message_order.py``), and this server its
-replies.
+Correctness does not depend on channels. Without one, Ray calls carry the messages. When one breaks,
+Raft resends its lost messages, the gateway resends its requests (``message_order.py``), and this
+server resends its replies.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ ACCEPT_SECONDS = 1.0
 TELL_SECONDS = 10.0
 # The backoff delays between attempts to connect or to listen.
 RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
-# A gateway's messages are acknowledged with the next reply, or separately at this count.
+# A gateway's messages are acknowledged with the next reply, or once this many are unacknowledged.
 ACKNOWLEDGE_MESSAGES = 32
 # The limit on a gateway's unacknowledged replies. Further ones are reported to it as lost.
 UNREAD_BYTES_MAX = 32 * 2**20
@@ -98,7 +98,7 @@ class _GatewayChannel:
         self._mailbox = mailbox
         self._lock = threading.Lock()
         self._sent: Unacknowledged[Sequence[Reply]] = Unacknowledged()
-        self._acknowledged = 0  # the number of the gateway's messages that was acknowledged last
+        self._acknowledged = 0  # the number of the gateway's last acknowledged message
         self._broken = False
 
     def reply(self, replies: Sequence[Reply]) -> bool:
@@ -165,7 +165,8 @@ class Channels:
         self._gateway_closed = gateway_closed
         self.endpoints: tuple[str, ...] = ()
         self._peers: dict[int, Connection] = {}  # channels that this server has opened
-        self._wanted: dict[int, bytes] = {}  # secrets of the servers to which there should be one
+        # The secret of each server to which a channel should be kept open.
+        self._wanted: dict[int, bytes] = {}
         self._gateways: dict[int, _GatewayChannel] = {}
         self._strangers: deque[tuple[float, socket.socket]] = deque()
         self._lock = threading.Lock()
@@ -239,7 +240,7 @@ class Channels:
     # ----------------------------------------------------------------- listening
 
     def listen(self, host: str, port: int, switchboard: Bridge | None = None) -> None:
-        """Listen for processes of this host, and, if there is a port, of others."""
+        """Listen for processes on this host, and on ``port`` for other hosts unless it is 0."""
         self._switchboard = switchboard
         if not hasattr(select, "poll"):  # on Windows, Ray calls are used instead
             return

@@ -1,4 +1,4 @@
-"""The conflicts of a merge as a leader sends them to a gateway, and as an error names them."""
+"""Encodes a merge's conflicts for a gateway, and formats them for an error message."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from rayft.graph.storage.base.property_types import shown_value
 
 __all__ = ["conflict_error", "decode_row", "encode_rows"]
 
-# All rows travel in one reply. The list ends with the row that exceeds this.
+# The size limit of the conflict list, which is one reply. The first row to exceed it is the last.
 _ROWS_BYTES_MAX: Final = 16 * 2**20
 _CONFLICTS_IN_ERROR: Final = 10
 

@@ -106,7 +106,7 @@ def tune(opened: socket.socket) -> None:
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in (
         ("TCP_KEEPIDLE", 1),
-        ("TCP_KEEPALIVE", 1),  # the name of that option on macOS
+        ("TCP_KEEPALIVE", 1),  # macOS's name for TCP_KEEPIDLE
         ("TCP_KEEPINTVL", 1),
         ("TCP_KEEPCNT", SILENCE_SECONDS_MAX),
         ("TCP_USER_TIMEOUT", SILENCE_SECONDS_MAX * 1000),
@@ -128,7 +128,7 @@ def is_same_user(accepted: socket.socket) -> bool:
 
 
 def is_tls_wanted() -> bool:
-    """Whether Ray encrypts what hosts say to each other."""
+    """Whether Ray uses TLS between hosts."""
     return os.environ.get("RAY_USE_TLS", "0").lower() in ("1", "true")
 
 
@@ -156,7 +156,7 @@ def _context(protocol: ssl._SSLMethod) -> ssl.SSLContext:
 
 
 class Encryption:
-    """TLS of one connection, apart from its socket, which several threads use at once.
+    """The TLS state of one connection, kept apart from the socket because threads share that.
 
     ``encrypt`` and ``decrypt`` must not run at the same time.
     """
@@ -227,7 +227,8 @@ class Connection:
         self._in_bulk = False
         self._writer: threading.Thread | None = None
         self._closed = False
-        # ``recv`` would allocate this size for each message, which is slow in a fragmented heap.
+        # A reusable buffer. ``recv`` would allocate one for each message, which is slow in a
+        # fragmented heap.
         self._buffer = memoryview(bytearray(RECEIVE_BYTES))
         # Data received but not yet consumed. Some may arrive with the end of the TLS handshake.
         self._rest = encryption.decrypt(b"") if encryption is not None else b""

@@ -1,4 +1,4 @@
-"""Connecting to a server's channel, whoever does it: another server, or a host far from Ray."""
+"""Opens an authenticated channel to a server, for a peer, a reader or another Ray cluster."""
 
 from __future__ import annotations
 

@@ -41,17 +41,18 @@ class PeerRecord:
     """This server's record of a peer that has introduced itself."""
 
     place: ServerLocation = field(default_factory=ServerLocation)
-    alive: bool = False  # its process had not ended when we last heard of it
+    alive: bool = False  # whether the peer's process was running at the last news of it
     bolt_address: str = ""
-    gateways: set[int] = field(default_factory=set)  # keys of those that run at that address
-    open: bool = False  # its clients are administrators without a password
+    # The keys of the gateways that run at ``bolt_address``.
+    gateways: set[int] = field(default_factory=set)
+    open: bool = False  # whether the peer treats all clients as administrators, without a login
     note: str = ""  # why a server with this id is refused
     incarnation: int = 0  # how often it has been started
     version: str = ""
-    # The incarnations of others that it can send to, by server id. Older versions do not report
-    # them.
+    # The servers that this peer can send to: their incarnations by server id. None if the peer runs
+    # an older version, which does not report them.
     connected: Mapping[int, int] | None = None
-    unapplied: int = 0  # committed entries that it has not applied, as it said itself
+    unapplied: int = 0  # the number of committed entries that the peer reports as unapplied
     witness: bool = False  # the server keeps the log and no graph
 
 
@@ -284,7 +285,7 @@ def _id_used(server_id: int, core: RaftCore) -> str:
 def _unknown(statement: ServerAction, core: RaftCore) -> str:
     server_id = statement.old_id if isinstance(statement, ReplaceServer) else 0
     server_id = server_id or getattr(statement, "server_id", 0)
-    if core.membership.get(server_id) is not None:  # asked to lead
+    if core.membership.get(server_id) is not None:  # a non-voting member was asked to lead
         return f"Server {server_id} does not vote, so it cannot lead: PROMOTE SERVER {server_id}."
     there = ", ".join(str(i) for i in core.membership.ids)
     was = "is not" if server_id > core.membership.last_used_id else "is no longer"

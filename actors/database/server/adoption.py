@@ -66,7 +66,7 @@ class Adoption:
         for database in chosen:
             number = database.record.number
             if isinstance(root := roots.changes.get(number), Root):
-                with suppress(CorruptionError):  # the store has reported it
+                with suppress(CorruptionError):  # the store has already reported the damage
                     opened = written.graphs[number].open(unfilled_index)
                     found.append(_Reopened(database, root, opened))
         return found
@@ -89,7 +89,7 @@ class Adoption:
         self._step(waiting, done)
 
     def release_pages(self) -> None:
-        """Take the pages of the newest checkpoint's files out of the process. In any thread."""
+        """Release the resident pages of the newest checkpoint's mapped files, from any thread."""
         for file in self._blocks.base.files.values():
             file.release_pages()
 

@@ -2,8 +2,8 @@
 
 ``Assembly`` opens a data directory and builds everything between the disk and the network: log,
 snapshots, core, state machine, queries, and the loop in their middle. It knows no Ray, starts no
-thread of its own and reads no clock: time, randomness, threads and the way to others are handed in
-as ``ServerEnvironment`` and ``ServerLinks``. ``ServerActor`` hands in the real ones; the simulator
+thread of its own and reads no clock: time, randomness, threads and network links are handed in as
+``ServerEnvironment`` and ``ServerLinks``. ``ServerActor`` hands in the real ones; the simulator
 hands in its own and so runs the very same code.
 """
 
@@ -132,7 +132,7 @@ class ServerEnvironment(Runtime):
     write_pulse: WritePulse | None = None  # None: no timer runs the loop, so it is never late
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
-    reader_launcher: ReaderLauncher | None = None  # None: this server can have no reader actors
+    reader_launcher: ReaderLauncher | None = None  # None if this server cannot have reader actors
     part_threads: PartThreads = NO_THREADS
     cores: int = 1  # the cores that the servers of this machine share
 
@@ -165,16 +165,16 @@ class Assembly(Keeper):
         self.submit = mailbox.machine.submit
         self._around = surroundings
         self._leader_logged = -1  # the leader that was logged last
-        # the last announcement of each kind
+        # The arguments last passed to each announcing function.
         self._told: dict[Callable[..., None], tuple[Any, ...]] = {}
         self._unheard_due = False  # set once per sweep, because finding silent members takes time
         self._reporting = threading.Lock()  # two threads may report damage at once
-        self._repairer: Repairer | None = None  # until the directory has been opened
+        self._repairer: Repairer | None = None  # None until the directory has been opened
         self._build(inform, *self._open())
         self._repairer = self.upkeep.repairer
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
-        # Writes go first, so that the followers and the disk work beside the small statements.
+        # Writes go first, so that replication and the disk sync overlap with small statements.
         self._steps: Sequence[tuple[Lane, Finish]] = (
             (mailbox.requests, self._dispatch),
             (mailbox.machine, self.machine.turn),
@@ -266,7 +266,7 @@ class Assembly(Keeper):
                 self.may_lack_blocks = meta.log_format >= formats.REPAIR
                 self.replica.restore(meta, roots)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
-            except DamageError as error:  # in the upload of a restore
+            except DamageError as error:  # the damage is in the uploaded blocks of a restore
                 refusal = DirectoryRefused(f"{error.message}. {DAMAGED}")
                 self._enter_quarantine(self.snapshots.meta(name), refusal)
             except DirectoryRefused as error:
@@ -316,7 +316,7 @@ class Assembly(Keeper):
         return self._repairer is not None and self._repairer.holds_log()
 
     def on_missing(self, name: bytes, what: str) -> NoReturn:
-        """Have a damaged block repaired, which any thread may have found."""
+        """Start the repair of a damaged block, and fail the read. Any thread may call this."""
         if self._repairer is None:
             super().on_missing(name, what)
         is_too_early = self.replica.format < formats.REPAIR and self._other_members()
@@ -330,7 +330,7 @@ class Assembly(Keeper):
             self._around.fail(Restart(f"{what}, and was in use"))
 
     def on_damage(self, what: str) -> NoReturn:
-        """Act on damage that no copy of a block repairs: go to quarantine, if that can help.
+        """Handle damage that cannot be repaired block by block, by entering quarantine.
 
         A server without another voter goes on, and fails the work that needs the file.
         """
@@ -557,7 +557,7 @@ class Assembly(Keeper):
         self.log_thread.close()
 
     def turn(self, run_step: RunStep) -> bool:
-        """Give each lane that has work one step, and the Raft core its events before each.
+        """Run one step of each task queue that has work, handling Raft's events before each step.
 
         Returns False as soon as ``run_step`` does. The next turn then runs the remaining steps.
         """
@@ -589,7 +589,8 @@ class Assembly(Keeper):
         note = ServerNote(NoteKind.STUCK, f"{name} does not answer")
         if (leader := self.replica.soft_state.leader) == self.server_id:
             self.machine.note_health(leader, note)
-        elif leader and self.case is None and not self.machine.damage:  # those notes matter more
+        elif leader and self.case is None and not self.machine.damage:
+            # Do not overwrite a report of quarantine or damage, which matters more.
             self.post(SendNote(leader, DamageReport((note,))))
 
     def forget_gateway(self, gateway: int) -> None:
@@ -609,7 +610,8 @@ class Assembly(Keeper):
             if own is not None and own.witness != self.is_witness:
                 self._switch(own.witness)
             self._announce()
-        self.machine.reading.shed()  # heartbeats come far more often than sweeps
+        # Also refuse blocked reads here, because heartbeats come far more often than sweeps.
+        self.machine.reading.shed()
         deadline_ms = self.core.deadline_ms
         self.mailbox.tick_at = (stalls.end_turn(deadline_ms) if stalls else deadline_ms) / 1000
 

@@ -136,10 +136,11 @@ class Dispatcher:
         if context.position and isinstance(request := context.request, _READS_A_GRAPH):
             states = self._machine.commands.past_states
             if not states.is_settled(context.database, context.position):
-                request.staleness_ms_max = 0  # a stale server could lack writes of that time
+                # A stale server might lack writes made before the requested past moment.
+                request.staleness_ms_max = 0
 
     def _bind_loosely(self, context: RequestContext) -> None:
-        """Bind a request that is answered even without its database: it then has ``system``."""
+        """Bind a request to its database, or leave it with ``system`` if that fails."""
         with suppress(GraphError):
             self._executor.bind(context)
         context.bound_in = None
@@ -180,7 +181,10 @@ class Dispatcher:
             self._machine.writer.submit([context])
 
     def _way_of(self, context: RequestContext) -> Callable[[RequestContext, View], Any] | None:
-        """Return the callback for a transaction's view; None if the writer runs the transaction."""
+        """Return the function that continues a transaction once it has a view of the graph.
+
+        The result is None for an autocommit write, which goes straight to the writer.
+        """
         request: Any = context.request
         if request.moved:
             return partial(adopt, self._executor, self._machine.kept_views)
@@ -267,7 +271,10 @@ class Dispatcher:
         self._read(context, lambda *_: machine.host.submit(answer))
 
     def _with_readers(self, context: RequestContext, answer: Callable[[list[Any]], Any]) -> None:
-        """Ask the readers, and reply with ``answer`` of their values (None for a silent reader)."""
+        """Forward a request to all readers, and reply with ``answer(values)``.
+
+        ``values`` has each reader's result, or None for a reader that did not respond.
+        """
 
         def reply(replies: list[Reply | None]) -> None:
             values = [one and unpack(one.body, 0, RESULTS)[0] for one in replies]
@@ -468,7 +475,8 @@ class Dispatcher:
         if request.read_only:
             return reply()
 
-        def answer() -> None:  # between two entries, so that the version is in force
+        # This runs between two log entries, so the reported catalog version is fully applied.
+        def answer() -> None:
             self._executor.reply(context, reply())
 
         self._read(context, lambda *_: self._machine.host.submit(answer))
@@ -509,7 +517,7 @@ class Dispatcher:
         number = None
         if request.only and machine.has_graph:
             record = machine.replica.databases.find(request.only).record
-            # A branch has its parent's blocks.
+            # A branch shares its parent's blocks, so erase the parent.
             number = record.number if record.parent is None else record.parent
 
         def answer(*result: Any) -> None:

@@ -206,8 +206,8 @@ class RaftServer:
         self._refused_generation = -1
         self.refused_peers: dict[int, str] = {}  # server id -> why its messages are not taken
         self._administrator = administrator
-        # Followers that wait for this leader's read index: (peer, question) by token, which is
-        # below zero.
+        # Followers' pending requests for the read index: (peer, request number) by token. These
+        # tokens are negative.
         self._questions: dict[int, tuple[int, int]] = {}
         self._last_question = 0
         self._dismiss = dismiss
@@ -237,7 +237,8 @@ class RaftServer:
             self._drain()
         if self._committed is not core.log.membership:
             self._note_committed()
-        if self._news:  # a tick, which renews the only voter's lease
+        # The event may be a tick, so publish a sole voter's renewed lease to the readers.
+        if self._news:
             self._post(())
         return self._news
 
@@ -335,7 +336,7 @@ class RaftServer:
             self._machine.on_peer_note(sender, note)
 
     def _asked(self, peer: int, note: FreshnessAsked) -> None:
-        """Start a ReadIndex for a follower's question. Only a leader will answer it."""
+        """Start a ReadIndex on behalf of a follower. Only a leader will answer it."""
         self._last_question -= 1
         self._questions[self._last_question] = peer, note.question
         agrees = note.term == self.core.term & TERM_MASK
@@ -355,7 +356,8 @@ class RaftServer:
             return
         before = self.core.last_index
         self.core.step(Propose(proposal.token, proposal.payloads, proposal.more_follows))
-        if self.core.last_index == before:  # refused, so proposals built on it must be, too
+        # Raft refused the proposal, so the later proposals that build on it must be refused, too.
+        if self.core.last_index == before:
             self._refused_generation = proposal.generation
 
     def _persisted(self, event: Persisted) -> None:
@@ -436,9 +438,7 @@ class RaftServer:
             self._log.receive_chunk(chunk)
 
     def _release(self, sequence: int) -> None:
-        """Send the messages that waited for the ``Ready`` batches up to
-        ``sequence`` to be durable.
-        """
+        """Send the held messages whose ``Ready`` batches, up to ``sequence``, are now durable."""
         messages: list[PeerMessage] = []
         while self._held and self._held[0][0] <= sequence:
             messages += self._held.popleft()[1]

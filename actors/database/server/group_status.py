@@ -14,7 +14,7 @@ __all__ = ["group_status"]
 
 
 def group_status(request: ReadCatalog, machine: StateMachine) -> GroupStatus:
-    """The answer to ``ReadCatalog``. Only a leader knows the room of all voters."""
+    """The answer to ``ReadCatalog``. Only a leader knows the free space of all voters."""
     replica, archiving = machine.replica, machine.archiving
     asked = filter(None, map(replica.databases.get, request.sizes_of))
     return structs.replace(

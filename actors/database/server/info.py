@@ -95,7 +95,7 @@ def restarting(request: Request, server_id: int) -> Reply:
 
 
 def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[str, Any]]:
-    """How many databases there are, and the sizes of the largest that the user may count in.
+    """The number of databases, and the sizes of the largest ones that the user may access.
 
     No graph is opened for this, so one that was not used since the server started is not listed.
     """
@@ -123,9 +123,9 @@ def storage_info(
 ) -> Reply:
     """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
-    ``health``, ``refused_writes`` and its ``refusal`` in words have rows if they are not empty. A
-    server without a graph has no counts to show. The counts are those of the request's database;
-    ``system`` tells about all.
+    The rows ``health``, ``refused_writes`` and ``refusal`` (its explanation) are omitted if empty.
+    A server without a graph shows no counts. The counts are those of the request's database;
+    ``system`` adds a summary of all databases.
     """
     replica, pool = machine.replica, machine.executor.memory
     load = machine.executor.runtime.query_load()
@@ -134,7 +134,7 @@ def storage_info(
         database = replica.databases.named(request.database)
         try:
             root = database.recent_root()
-        except DamageError:  # ``health`` says so
+        except DamageError:  # the ``health`` row reports the damage
             root = Root.empty()
         nodes, relationships = root.node_count, root.relationship_count
         items = [

@@ -1,4 +1,4 @@
-"""A server's one mailbox. Channels, Ray calls, the program itself and the simulator all lead here.
+"""A server's single inbox, fed by channels, Ray calls, an embedding program or the simulator.
 
 The mailbox holds the events of the Raft core, and a *lane* of tasks for each other part of the
 server. The server loop takes them in turns (``Assembly.turn``). Nothing here starts a thread or
@@ -24,17 +24,18 @@ from rayft.actors.raft.messages import Applied, Tick, Unreachable
 
 __all__ = ["Finish", "Lane", "Mailbox", "RunStep"]
 
-# The time slice of a step, after which it starts no further task. The other lanes then have their
-# turn, and the replies of small statements leave, so that the gateway and its clients work beside
-# the server.
+# A *step* runs the queued tasks of one lane, and starts no further task after this time. The other
+# lanes then have their turn, and the replies to small statements are sent, so that the gateway and
+# its clients work in parallel with the server.
 STEP_SECONDS_MAX = 0.001
 STEP_TASKS_MAX = 256
 PUT_OFF_SECONDS = 0.5
 _NOW = -inf
 
-# Ends each step of a lane. Returns the seconds after which it wants a step without tasks, or 0.
+# Called at the end of each step of a lane. Returns the seconds after which the lane needs another
+# step even if it has no tasks, or 0 for none.
 Finish = Callable[[], float]
-# Runs a step of a lane that was taken. Returns False if the loop has gone on without the caller.
+# Runs one step of a reserved lane. Returns False if the calling thread no longer owns the loop.
 RunStep = Callable[["Lane", Finish], bool]
 
 
@@ -74,7 +75,10 @@ class Lane:
         return not was_taken
 
     def run(self, finish: Finish, count: int = STEP_TASKS_MAX) -> None:
-        """Run a step: at most ``count`` tasks, and ``finish``. After an error no step follows."""
+        """Run one step: at most ``count`` tasks, and then ``finish``.
+
+        If one of them raises, the lane stays reserved and never runs again.
+        """
         mailbox, tasks = self._mailbox, self._tasks
         clock = mailbox.clock
         end = clock() + self._seconds_max
@@ -109,11 +113,11 @@ class Mailbox:
         self.lanes = self.requests, self.machine, self.log, self.statements
         self.events: list[Any] = []
         self.sleeps_until = _NOW  # ``_NOW`` while the loop is awake, or has been woken
-        self.tick_at = _NOW  # the Raft core's deadline, which belongs to the loop
+        self.tick_at = _NOW  # the Raft core's next deadline; only the loop uses this field
         self._wake = wake
-        self._peer_bytes = 0  # in ``events``
+        self._peer_bytes = 0  # the total size of the peers' messages in ``events``
         self._applied = self._applied_taken = 0
-        # These belong to the lane of requests.
+        # Only tasks of the ``requests`` lane use these fields.
         self._receivers: dict[int, Receiver] = {}
         self._messages: dict[int, list[bytes]] = {}
 
@@ -138,7 +142,7 @@ class Mailbox:
         self._wake()
 
     def take_events(self) -> list[Any]:
-        """Remove and return the Raft core's events, after the applied index that they may need."""
+        """Remove and return the Raft core's events. A new applied index comes first among them."""
         with self.lock:
             events, self.events, self._peer_bytes = self.events, [], 0
             if self._applied != self._applied_taken:
@@ -157,7 +161,10 @@ class Mailbox:
             self.wake()
 
     def post_applied(self, index: int) -> None:
-        """Report the applied index. It goes with the next event, which a heartbeat brings soon."""
+        """Report the applied index without waking the loop.
+
+        The Raft core receives it with the next event, at the latest with a heartbeat.
+        """
         with self.lock:
             self._applied = index
 
@@ -179,7 +186,7 @@ class Mailbox:
     # ----------------------------------------------------------------- gateways
 
     def submit(self, gateway: int, data: bytes, stream: int, number: int) -> None:
-        """Queue a gateway's numbered message, which may come by two ways (``message_order.py``)."""
+        """Queue a gateway's numbered message from a channel or Ray (``message_order.py``)."""
         self.requests.submit(partial(self._order, gateway, data, stream, number))
 
     def taken(self, gateway: int) -> int:
@@ -194,7 +201,7 @@ class Mailbox:
         self._messages.setdefault(gateway, []).extend(due)
 
     def take_messages(self) -> dict[int, list[bytes]]:
-        """Remove and return each gateway's messages that are in order, in the lane of requests."""
+        """Remove and return each gateway's in-sequence messages. Runs in the request lane."""
         messages, self._messages = self._messages, {}
         return messages
 
@@ -204,6 +211,6 @@ class Mailbox:
             self._messages.setdefault(gateway, []).extend(receiver.sweep(self.clock()))
 
     def forget(self, gateway: int) -> None:
-        """Drop the messages of a gateway that has ended, in the lane of requests."""
+        """Drop the messages of a gateway that has ended. Runs in the request lane."""
         self._receivers.pop(gateway, None)
         self._messages.pop(gateway, None)

@@ -1,8 +1,8 @@
 """Moves the leadership to the server that the operator prefers (``--preferred_leader 2,1``).
 
-The leader looks once a second whether a server that the list names before it could lead as well: a
-voter that answers, has the log, has applied it, and has been so for ``WELL_SECONDS``. Then it
-transfers the leadership, if possible while no client has a transaction open that would be lost.
+Once a second, the leader checks whether a server earlier in the list could lead. That must be a
+voter which answers, has received and applied the log, and has done so for ``WELL_SECONDS``. The
+leader then transfers the leadership, if possible while no write transaction is open.
 
 Each server knows the list from its own command line. If two of them disagree, or the preferred one
 does not keep the leadership, each attempt waits twice as long as the one before.

@@ -56,8 +56,8 @@ NICENESS = 3
 # The size of the cache of strings and lists decoded from mapped files. It is smaller than a
 # server's, because every reader has its own. A scan that exceeds it takes about 50 % longer.
 DECODED_BYTES_MAX = 4 * 2**20
-# Cached copies of the graph's arrays may use a reader's memory allowance divided by this. Without
-# them, each count over a whole graph would build its matrices again.
+# Cached copies of the graph's arrays may use a third of a reader's memory allowance. Without the
+# cache, each count over a whole graph would rebuild the adjacency matrices.
 COPIES_PARTS = 3
 # The pause between two acknowledgements of the gateways' requests that have no reply.
 ACKNOWLEDGE_SECONDS = 1.0
@@ -112,7 +112,7 @@ class ReaderActor:
 
 
 class _ReaderLoop:
-    """A reader's loop, which is a server's with one lane. It is the reader's ``ReaderLinks``."""
+    """A reader's event loop: a ``ServerLoop`` with one task queue. Implements ``ReaderLinks``."""
 
     def __init__(
         self,

@@ -39,13 +39,13 @@ class _LaunchedReader:
         self.receive = receive
         self.ended = ended
         self.connection: Connection | None = None
-        self.pid = 0  # while the connection shows that the process lives
+        self.pid = 0  # the reader's process id while its connection is open, else 0
         self.stopped = threading.Event()
 
     def send(self, data: bytes) -> None:
         connection = self.connection
         if connection and not connection.send(encode_frame(FrameKind.READER, 0, 0, data)):
-            connection.close()  # the reader leaves too much unread
+            connection.close()  # the reader has fallen too far behind in reading its messages
 
     def stop(self) -> None:
         self.stopped.set()
@@ -75,7 +75,8 @@ class ActorLauncher:
         self._poller = poller
         self._numbers = count(1)
         self._processes: dict[int, _LaunchedReader] = {}
-        self._slots: set[int] = set()  # in use; each has a log file of its own
+        # The slot numbers of running readers, which name their log files.
+        self._slots: set[int] = set()
 
     def new_board(self) -> Board | None:
         return shared_board()
@@ -95,7 +96,10 @@ class ActorLauncher:
         return process
 
     def _keep(self, number: int, slot: int, process: _LaunchedReader, board: str) -> None:
-        """Create the actor, and hold its handle until it is stopped: Ray ends it after that."""
+        """Create the actor, and hold its handle until the reader is stopped.
+
+        Ray ends the actor once the handle is released.
+        """
         try:
             node = ray.get_runtime_context().get_node_id()
             actor: Any = ray.remote(ReaderActor)
@@ -121,7 +125,7 @@ class ActorLauncher:
         self._slots.remove(slot)
 
     def serve(self, number: int, connection: Connection) -> None:
-        """Pass on a reader's messages until it ends. Each frame's number is its process id."""
+        """Pass on a reader's messages until it ends. Frame numbers carry the reader's pid."""
         process = self._processes.get(number)
         if process is None or process.stopped.is_set():
             connection.release()

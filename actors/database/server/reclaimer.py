@@ -39,11 +39,11 @@ from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Reclaimer", "servers_on_host"]
 
-# The log since the last snapshot may use the memory limit divided by this.
+# The log since the last snapshot may use 1/16 of the memory limit.
 _LOG_PARTS = 16
-# The same divisor for the cache of strings and lists decoded from mapped files.
+# The cache of strings and lists decoded from mapped files may use 1/16 of the memory limit.
 _DECODED_PARTS = 16
-# The same for flat copies of adjacency lists, and for parts converted from an older format.
+# Flat copies of adjacency lists, and data converted from an older format, may use 1/8 of the limit.
 _COPIES_PARTS = 8
 # During large writes, the retained log is limited to the data size divided by ``_CALM_LOG_PARTS``,
 # or to ``_CALM_LOG_BYTES_MIN`` if that is more.
@@ -53,7 +53,8 @@ _CALM_LOG_BYTES_MIN = 16 * 2**20
 # ``_CALM_BYTES`` of log are retained then.
 _CALM_SECONDS = 5.0
 _CALM_BYTES = 4 * 2**20
-# The timeout for a last checkpoint's log entry, which a server without a leader never gets.
+# The checkpoint after bulk work needs a new log entry, and waits for it at most this long. A server
+# without a leader never gets one.
 _ENTRY_SECONDS_MAX = 5.0
 # A checkpoint is taken when data has grown by more than both its memory headroom divided by
 # ``_ROOM_PARTS``, and ``_GROWN_BYTES_MIN``.
@@ -61,8 +62,8 @@ _ROOM_PARTS = 4
 _GROWN_BYTES_MIN = 2 * 2**20
 # Above this fraction of the memory limit, checkpoints neither wait for writes to end nor pause.
 _SHORT_PART = 0.6
-# The same holds above this number of unsaved databases. They cannot be closed, and the garbage
-# collector stops the server for as long as it takes to visit all open ones.
+# Checkpoints are also urgent above this number of unsaved databases. They cannot be closed, and the
+# garbage collector stops the server for as long as it takes to visit all open ones.
 _UNSAVED_DATABASES_MAX = 2_048
 # Compaction holds up writes. It begins no further piece after this time.
 _COMPACTION_SECONDS = 0.05
@@ -76,7 +77,7 @@ def servers_on_host(
 ) -> int:
     """How many servers with a graph share the machine of a server, which may be no member yet.
 
-    ``address`` is empty for a server that was told none. The membership has it then.
+    ``address`` is empty if none was configured. It is then taken from the membership.
     """
 
     def machine(address: str) -> str:
@@ -104,19 +105,22 @@ class Reclaimer:
         self._pool = thread.machine.executor.memory
         self._clock = clock
         self._busy_at, self._busy_bytes = clock(), 0  # time and log size at the last burst
-        self._least = -1, 0  # the count of snapshots, and the least data since the last one
+        # The snapshot count, and the smallest data size measured since the latest snapshot.
+        self._least = -1, 0
         self._saved_count = 0  # the number of snapshots at the last sweep
-        self._last_due = inf  # when enough time will have passed since the last large work
-        self._last_index = 0  # the log index that the last checkpoint waits for; 0 if none
+        self._last_due = inf  # when the final checkpoint after bulk work is due
+        self._last_index = 0  # the log index that this final checkpoint waits for; 0 if none
         self._last_deadline = inf
-        self._current: set[ServerDatabase] = set()  # open ones that need no conversion any more
+        # The open databases that were already checked for blocks of an older format.
+        self._current: set[ServerDatabase] = set()
         # The databases that were already checked for packing.
         self._seen_open: set[ServerDatabase] = set()
-        # The databases whose survey has run out of time.
+        # The databases whose packing ran out of time, and continues in the next sweep.
         self._packing: dict[ServerDatabase, None] = {}
         self._compacting = False
-        self._fork_from = clock()  # when a column may be compacted on a fork
-        self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
+        self._fork_from = clock()  # no column is compacted on a fork before this time
+        # The callbacks of FREE MEMORY requests that have not begun.
+        self._asking: deque[Callable[[], None]] = deque()
         self._freeing: list[Callable[[], None]] = []
         self._freed = False  # FREE MEMORY has dropped all the references that it can
         self._limit_cache()
@@ -153,7 +157,9 @@ class Reclaimer:
         self._thread.lane.submit(partial(self._compact, thorough=bool(self._freeing)))
 
     def _after_snapshot(self) -> None:
-        """Release the memory that a snapshot freed and, in a user's program, a load's pages.
+        """Release the memory that a snapshot has freed.
+
+        An embedded database also releases the mapped pages that a bulk load has touched.
 
         The merges of a load read many mapped blocks once, which are garbage afterwards.
         """
@@ -162,7 +168,7 @@ class Reclaimer:
             self._thread.adoption.release_pages()
 
     def _finish_freeing(self) -> None:
-        if not self._freed:  # the server loop cuts the log meanwhile
+        if not self._freed:  # wait one more sweep, while the server loop truncates the log
             self._freed = self._compacting = True
             self._thread.lane.submit(self._close_branches)
             return
@@ -196,7 +202,8 @@ class Reclaimer:
             waiting.pop(database, None)
             if not database.is_open or not database.gains_by_compacting(database.head):
                 continue
-            # Thin columns are not made sparse while their chunks are being packed.
+            # Wait for packing to end, or compaction would convert mostly empty columns to sparse
+            # ones.
             if database in self._packing or not self._fits_on_disk(database):
                 waiting[database] = None
                 continue
@@ -229,7 +236,7 @@ class Reclaimer:
         self._compacting = False
 
     def _pack(self, thorough: bool) -> None:
-        """Merge the thin chunks of written and newly opened graphs, for a limited time."""
+        """Merge the mostly empty chunks of written and newly opened graphs, for a limited time."""
         replica, until = self._machine.replica, self._clock() + _COMPACTION_SECONDS
         if replica.format < formats.PACKED_CHUNKS:
             return
@@ -250,22 +257,25 @@ class Reclaimer:
             if self._machine.writer.long_writes.of(database) or not self._fits_on_disk(database):
                 self._seen_open.discard(database)
                 continue
-            with suppress(CorruptionError):  # the store has reported it
+            with suppress(CorruptionError):  # the store has already reported the damage
                 if goes_on() and database.pack(thorough, goes_on):
                     self._note_large_work()
                 if database.needs_packing():
                     self._packing[database] = None
 
     def _fits_on_disk(self, database: ServerDatabase) -> bool:
-        """Whether a checkpoint could write a compacted graph. One that cannot frees no space."""
+        """Whether the disk has room for a checkpoint of the compacted graph.
+
+        Without that checkpoint, compaction frees no space.
+        """
         machine = self._machine
         is_full = bool(machine.room.disk_trouble)
         return not is_full or data_bytes(database.head) < machine.host.free_bytes() // 2
 
     def _convert_outdated(self) -> None:
-        """Have the next checkpoint write the open graphs that lie in an earlier version's blocks.
+        """Have the next checkpoint rewrite the open graphs that are stored in an older format.
 
-        Reading those takes a conversion, which would go on for ever if nobody wrote to them.
+        Otherwise a graph that is never written would need converting whenever it is read.
         """
         databases = self._machine.replica.databases
         if self._machine.replica.format < formats.COMPACT_ROOTS or self._thread.saving:
@@ -273,7 +283,7 @@ class Reclaimer:
         opened = set(databases.open)
         for database in opened - self._current:
             stored = databases.stored.get(database.record.number)
-            with suppress(CorruptionError):  # the store has reported it
+            with suppress(CorruptionError):  # the store has already reported the damage
                 if isinstance(stored, StoredGraph) and stored.is_outdated():
                     database.set_changed()
                     self._note_large_work()
@@ -290,7 +300,10 @@ class Reclaimer:
             self._machine.ask_for_entry(self._last_index)
 
     def _take_last_checkpoint(self) -> None:
-        """Begin the last checkpoint once it can. In the state machine's thread."""
+        """Begin the final checkpoint after bulk work, once its log entry is applied or overdue.
+
+        Runs in the state machine's thread.
+        """
         if self._machine.replica.applied_index < self._last_index:
             self._machine.ask_for_entry(self._last_index)
             if self._clock() < self._last_deadline:

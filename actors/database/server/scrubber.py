@@ -63,9 +63,10 @@ class Scrubber:
                 checkpoint.read_at(checkpoint.manifest.settled)
         read = 0
         for count, name in enumerate(self._names, 1):
-            if (row := checkpoint.table.get(name)) is not None:  # a later checkpoint may lack it
+            # The block may have been dropped by a checkpoint since this pass began.
+            if (row := checkpoint.table.get(name)) is not None:
                 read += row.size
-                with suppress(CorruptionError):  # its repair has begun
+                with suppress(CorruptionError):  # the failed read has started the block's repair
                     checkpoint.read_at(row.place)
             if read >= STEP_BYTES or count >= STEP_BLOCKS:
                 return

@@ -53,7 +53,7 @@ class ServerActor:
         """Queue the messages of another server."""
         self._process.deliver(data)
 
-    # In the same thread, so that a heartbeat which has arrived earlier counts first.
+    # Runs in the thread of ``deliver``, so that a heartbeat that arrived earlier is handled first.
     @ray.method(concurrency_group="peer", num_returns=0)
     def tick(self) -> None:
         """Queue the news that the Raft core's deadline has come."""

@@ -22,7 +22,8 @@ from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 
 __all__ = ["ServerLoop", "run_here"]
 
-# A tenth of a heartbeat interval, and several times the duration of a batch of small writes.
+# After a step has run for this time, a spare thread takes over the loop. It is a tenth of a
+# heartbeat interval, and several times the duration of a batch of small writes.
 PATIENCE_SECONDS = 0.01
 STOP_SECONDS_MAX = 10.0
 
@@ -63,7 +64,7 @@ class ServerLoop:
         self._threads.append(new_thread("log", partial(self._serve, self._syncs)))
         self._lock = threading.Lock()  # guards the fields below
         self._began = threading.Condition(self._lock)
-        self._step: Lane | None = None  # whose step the loop's thread is running
+        self._step: Lane | None = None  # the lane that the loop's thread is running
         self._began_at = -inf  # when the last step began
         self._is_watched = True
 
@@ -109,7 +110,8 @@ class ServerLoop:
             mailbox.note_awake()
             for receive in receivers:
                 receive()
-            if mailbox.tick_at <= mailbox.clock():  # behind the heartbeats that came before
+            # Tick after receiving, so that heartbeats that have arrived are handled first.
+            if mailbox.tick_at <= mailbox.clock():
                 mailbox.tick_at = inf
                 self._tick()
             if has_ended() or not self._turn(self._run_step):
@@ -133,7 +135,7 @@ class ServerLoop:
         return is_loop and not self._ended.is_set()
 
     def _watch(self) -> None:
-        """Give the loop to a spare thread whenever a step takes long. Sleep while there is none."""
+        """Hand the loop to a spare thread whenever a step takes long. Sleep while no step runs."""
         with self._lock:
             while not self._ended.is_set():
                 left = self._began_at + PATIENCE_SECONDS - time.monotonic()

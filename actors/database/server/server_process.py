@@ -1,4 +1,5 @@
-"""The process of a Raft server: threads around ``RaftServer``, its data directory and its ways out.
+"""The process of a Raft server: threads around ``RaftServer``, its data directory and its
+transport.
 
 A thread watches the peers' ``watch`` calls: when a peer's process dies the core is told at once
 (``PeerDown``), which is much faster than an election time-out.
@@ -98,10 +99,11 @@ class ServerProcess:
         self._settings = settings
         self._stopping = threading.Event()
         self._incarnation = 0
-        self._has_ticked = False  # by a call of the actor
+        self._has_ticked = False  # whether a tick has arrived as a Ray actor call
         self._verdict: dict[str, str] | None = None
         self._removal = ""  # the text of a removal that the catalog has not confirmed
-        self._turned_away: dict[int, Introduction] = {}  # refused as removed, but may yet be added
+        # The servers that were refused as removed, but may yet be added.
+        self._turned_away: dict[int, Introduction] = {}
         self._refused_by: dict[int, str] = {}
         self._restart_wanted = threading.Event()
         self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
@@ -134,7 +136,8 @@ class ServerProcess:
             "raft"
         ):
             self._directory.begin_alone()
-        self._catalog_file = CatalogFile(self._directory)  # a further group's stays empty
+        # Only the first group's server stores a catalog in this file.
+        self._catalog_file = CatalogFile(self._directory)
         self._poller = Poller()
         self._mailbox = Mailbox(self._poller.wake)
         launcher = ActorLauncher(
@@ -275,7 +278,8 @@ class ServerProcess:
     def _send_tick(self) -> None:
         """Send this server a tick, by the transport that its other messages take."""
         if self._settings.transport == "ray":
-            with suppress(RayError):  # too many calls are waiting, and no tick may be lost
+            # Ray refuses the call if too many are waiting. The tick is then posted directly.
+            with suppress(RayError):
                 self._actor.tick.remote()
                 return
         self._mailbox.tick()
@@ -349,7 +353,8 @@ class ServerProcess:
         if self._incarnation == 0 or self._stopping.is_set():
             return
         is_outside = self._catalog_file.catalog.version and not self._assembly.sender.cluster_id
-        # This server never was a member: a higher id has been added.
+        # Ignore the refusal if this server never was a member. It only looks removed because a
+        # server with a higher id has been added.
         if kind == REMOVED and is_outside:
             return
         if kind == REMOVED and not self._is_retired(self._settings.server_id):
@@ -433,10 +438,11 @@ class ServerProcess:
     # ----------------------------------------------------------------- callbacks
 
     def _is_retired(self, server_id: int) -> bool:
-        """Whether a server that the log calls removed really is.
+        """Whether the catalog confirms the removal of a server that the log considers removed.
 
-        The log says that of every low id that is no member's, but with groups any host may join.
-        So the catalog must agree. A further group's server is ended by its supervisor instead.
+        The log treats every non-member up to the highest used id as removed, but with groups any
+        host may still join. A server of a group other than the first is never retired here: its
+        supervisor ends it.
         """
         listed = self._catalog_file.catalog.groups[0].servers
         return not self._settings.group and server_id not in listed

@@ -23,7 +23,7 @@ class ServerSettings:
     election_timeout_max_ms: int
     heartbeat_interval_ms: int
     replication_timeout_ms: int
-    log_size_snapshot_threshold: int  # -1: no compaction
+    log_size_snapshot_threshold: int  # -1 turns log compaction off
     address: str = ""  # host:rpc_port, by which others know this server
     # Log entries between two comparisons of the servers' graphs.
     digest_entries: int = limits.DIGEST_ENTRIES
@@ -31,8 +31,9 @@ class ServerSettings:
     queries: QuerySettings = DEFAULT_QUERIES
     # The newest format that it reads and writes (``formats.py``).
     newest_format: int = formats.NEWEST
-    channel_port: int = 0  # where it listens for other hosts; 0: they have no servers
+    channel_port: int = 0  # the TCP port for other hosts; 0 if all servers are on this host
     preferred_leaders: tuple[int, ...] = ()  # the most preferred first
-    read_lease_ms: int = limits.READ_LEASE_MS  # see ``raft/lease.py``; 0: a round for all reads
+    # See ``raft/lease.py``. With 0, every linearizable read needs a confirmation by a majority.
+    read_lease_ms: int = limits.READ_LEASE_MS
     transport: str = "sockets"  # "ray": its messages and ticks are calls of Ray actors
     group: int = 0  # see ``groups/DESIGN.md``

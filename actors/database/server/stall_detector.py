@@ -33,9 +33,11 @@ class StallDetector:
     def begin_turn(self, events: list[Any], now_ms: int) -> None:
         """Add a ``Stalled`` event to a turn's events if the turn comes late."""
         if now_ms > self._stalled_after_ms:
-            # One interval counts, so that a server which stalls again and again still times out.
+            # Leave one interval out of the reported stall, so that a server which stalls repeatedly
+            # still reaches its timeouts.
             events.insert(0, Stalled(max(now_ms - self._turn_ms - self._interval_ms, 0)))
-            events.append(Tick(now_ms))  # one that travels as a Ray call may come later
+            # Tick now, because a tick sent as a Ray call may be delayed.
+            events.append(Tick(now_ms))
         self._turn_ms = now_ms
 
     def end_turn(self, deadline_ms: int) -> int:

@@ -53,18 +53,19 @@ from rayft.graph.storage.writes.index_upkeep import BUILDING
 __all__ = ["LogThread", "MachineThread", "start_thread"]
 
 
-# A follower applies entries that nobody waits for in runs of this size. A new leader must apply
-# the last one first, in some 50 ms.
+# A follower applies entries that nobody waits for in batches (*runs*) of this size. If elected, it
+# must first apply its pending run, which takes about 50 ms.
 RUN_BYTES_MAX = 64 * 1024
-# The same on a server that answers reads, which wait for the run.
+# The smaller run size of a follower that serves reads, since a read waits for the pending run.
 READ_RUN_BYTES_MAX = 8 * 1024
-# A larger run would hold up a follower's acknowledgements for some milliseconds.
+# A follower applies a larger run outside the loop's thread, where it would delay acknowledgements
+# by some milliseconds.
 LONG_RUN_BYTES = 4 * 1024
-# With more unapplied entries, the server would count as busy in an election.
+# The limit on entries in a run. With more unapplied, the server would count as busy in an election.
 RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 # The delay after the last append before the commit index is written by itself.
 NOTE_SECONDS = 0.1
-# A piece of an image for a server in quarantine: as large as Raft's own for snapshots.
+# The chunk size of snapshots sent to a quarantined server. It equals Raft's snapshot chunk size.
 IMAGE_CHUNK_BYTES = 256 * 1024
 # After each piece of a snapshot, its thread sleeps ``PAUSE`` times as long as the piece took, up to
 # ``PAUSE_SECONDS_MAX``. A snapshot then takes four times as long, but hardly slows writes.
@@ -132,7 +133,8 @@ class LogThread:
         """Sync after a batch of tasks. Returns the seconds after which to be called again, or 0."""
         if not self._unsynced:
             if self._wal.note_committed(self._committed):
-                self._wal.append(None, ())  # the operating system syncs it some time
+                # No sync here: the operating system flushes it eventually.
+                self._wal.append(None, ())
             return NOTE_SECONDS if self._committed < self._last_index else 0.0
         self._wal.sync()
         sequences, self._unsynced = self._unsynced, []
@@ -144,7 +146,8 @@ class LogThread:
         def task() -> None:
             wanted = min(self._snapshots.receive(chunk.offset, chunk.data), chunk.total - 1)
             if not chunk.last:
-                # The chunk that follows is asked for already, so a short skip would save nothing.
+                # The next chunk is already requested, so skip ahead only if that saves a whole
+                # chunk.
                 if wanted >= chunk.offset + 2 * len(chunk.data):
                     self._post(SnapshotSkipped(chunk, wanted))
                 return
@@ -186,7 +189,10 @@ class LogThread:
     def _read(
         self, name: str, wanted: SnapshotWanted | ImageWanted, size: int
     ) -> tuple[int, int, int, int, bytes] | None:
-        """An ``ImageChunk``'s fields; None if the file is of no use. The peer asks again."""
+        """Read a chunk of a snapshot, and return the fields of an ``ImageChunk``.
+
+        The result is None if the file is missing or damaged. The peer then asks again.
+        """
         index, term = mark_of(name)
         offset = wanted.offset if (index, term) == (wanted.index, wanted.term) else 0
         try:
@@ -263,8 +269,8 @@ class MachineThread:
         self._saving = False
         self._awaits_whole = False  # a snapshot is due, and the replica is amid a transaction
         self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
-        self._wanted = 0  # somebody needs a snapshot of at least this index
-        self._needed = 0  # the same, for a snapshot that is not optional
+        self._wanted = 0  # a snapshot of at least this log index is wanted
+        self._needed = 0  # like ``_wanted``, but for a snapshot that is mandatory
         self._is_owed = False  # a snapshot is wanted even if the log has not grown
         self._building_seen = -1  # ``BUILDING.progress`` at the last look for new indexes
         self._spawn = spawn
@@ -273,13 +279,16 @@ class MachineThread:
         self._pause = pause
         self._has_image = newest is not None and not snapshots.meta(newest).is_checkpoint
         self._applied_at = clock()
-        self._run: deque[Entry] = deque()  # the loop appends, and a task of the lane removes
+        # The entries to apply next. The loop appends them, and a task of the lane removes them.
+        self._run: deque[Entry] = deque()
         self._run_bytes = 0
         self.is_short = False  # memory is short, so checkpoints come sooner and do not pause
         self.saved_count = 0
-        self.may_have_followers = True  # so the log keeps some entries behind a snapshot
-        self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
-        self._paused_seconds = 0.0  # in the snapshot that is being written
+        # If True, the log keeps some entries that a snapshot covers, for lagging followers.
+        self.may_have_followers = True
+        # The number of dropped databases as of the newest snapshot.
+        self._dropped_count = machine.replica.databases.dropped_count
+        self._paused_seconds = 0.0  # the total pause time of the snapshot being written
         databases = machine.replica.databases
         self.adoption = Adoption(databases, snapshots.blocks, self.lane.submit, clock)
         self.upkeep = new_upkeep(self)
@@ -287,7 +296,7 @@ class MachineThread:
     # ----------------------------------------------------------------- server.Machine
 
     def apply(self, entries: Sequence[Entry]) -> None:
-        """Add entries to the run that is applied next; at once if it is full or awaited."""
+        """Queue entries to be applied in a batch, at once if the batch is full or awaited."""
         run = self._run
         self._run_bytes = sum([len(entry.data) for entry in entries], self._run_bytes if run else 0)
         run += entries
@@ -301,9 +310,13 @@ class MachineThread:
             self.lane.submit(lambda: None)
 
     def _apply(self, run: deque[Entry]) -> None:
-        """Apply entries; singly while a snapshot waits for the end of a large transaction."""
+        """Apply the queued entries.
+
+        While a snapshot waits for a large transaction to end, they are applied one at a time.
+        """
         entries, done = [run.popleft() for _ in range(len(run))], 0
-        writer = self.machine.writer  # a leader has done the work of an entry beforehand
+        # A leader executes writes before they commit, so the writer's time counts as apply work.
+        writer = self.machine.writer
         while done < len(entries):
             some = entries[done : done + 1] if self._awaits_whole else entries[done:]
             started, done = self._thread_time(), done + len(some)
@@ -350,7 +363,10 @@ class MachineThread:
         return self._compaction.snapshot_index
 
     def save_again(self) -> None:
-        """Take a checkpoint soon, if need be of an empty entry. In the state machine's thread."""
+        """Take a checkpoint soon, asking for an empty log entry if the log has not grown.
+
+        Call this in the state machine's thread.
+        """
         self._is_owed = True
         self._maybe_save()
 
@@ -375,7 +391,8 @@ class MachineThread:
             is_due = (
                 compaction.leaves_much
                 or databases.dropped_count > self._dropped_count
-                or len(databases.unsaved) > limits.OPEN_DATABASES_MIN  # so that they can be closed
+                # A database can be closed only once it is saved.
+                or len(databases.unsaved) > limits.OPEN_DATABASES_MIN
             )
             if frees_memory or self._has_image or (is_time and is_due):
                 self._wanted = max(self._wanted, self.machine.replica.applied_index)
@@ -423,7 +440,8 @@ class MachineThread:
         def task() -> None:
             self._ending = True
             replays = not isinstance(self.machine, WitnessMachine)
-            # One entry behind a snapshot keeps a whole segment of the log, which each start reads.
+            # A single entry after the snapshot keeps a whole segment of the log, which each start
+            # reads.
             frees_log = not self.may_have_followers and (self.saved_count or self._saving)
             if self._compaction.leaves_much or frees_log:
                 self._wanted = self.machine.replica.applied_index
@@ -500,7 +518,7 @@ class MachineThread:
             self._on_failure(error)
 
     def _given_up(self, wanted: int) -> None:
-        """End a snapshot that has failed. One of index ``wanted`` is taken once there is room."""
+        """Record that a snapshot has failed, and retry for index ``wanted`` once there is room."""
         self._saving, self._wanted = False, wanted
         if self._ending:
             self._last.set()
@@ -519,7 +537,8 @@ class MachineThread:
             nonlocal begun
             worked = self._clock() - begun
             is_urgent = self._ending or self.is_short or self._compaction.is_outrun
-            is_urgent |= self._snapshots.blocks.frees_space  # somebody waits for that
+            # An erasure or a full disk is waiting for this checkpoint.
+            is_urgent |= self._snapshots.blocks.frees_space
             if worked >= PIECE_SECONDS_MIN and not is_urgent:
                 self._pause(min(PAUSE * worked, PAUSE_SECONDS_MAX))
                 now = self._clock()

@@ -1,4 +1,4 @@
-"""Prepares a large graph for its first statements, before a server that has started joins.
+"""Warms up a large graph at start-up, before the server joins its cluster.
 
 A block is verified and parsed at its first use. Clients that use all of a large graph would wait
 for that, in one thread, during their first seconds. Here all cores verify the blocks at once.
@@ -37,7 +37,7 @@ def warm_up(
 ) -> None:
     """Verify a large checkpoint that fits in half of a machine's memory, and open ``database``.
 
-    Damage ends the work, and is left to whoever needs the block.
+    Warm-up stops at a damaged block. The damage is handled when the block is first needed.
     """
     if not BYTES_MIN <= checkpoint.size <= memory_bytes // 2:
         return

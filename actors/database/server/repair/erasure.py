@@ -51,11 +51,11 @@ WAITING_MAX = 4
 _SCRATCH, _LOG = "rewriting", "raft"
 _ASIDE = "diverged-", "before-recovery-"
 
-_Holder = list[str]  # its kind, its name, and the remedy
+_Holder = list[str]  # something that may still hold deleted data: [kind, name, remedy]
 
 
 class _ErasureRequest(NamedTuple):
-    database: int | None  # the only one to rewrite
+    database: int | None  # the number of the database to rewrite; None for all
     request: EraseDeletedData
     done: Callable[[int, list[_Holder]], None]
 
@@ -89,7 +89,11 @@ class Erasure:
         request: EraseDeletedData,
         done: Callable[[int, list[_Holder]], None],
     ) -> None:
-        """Queue an erasure. ``done`` gets the index of a clean checkpoint, and the holders."""
+        """Queue an erasure.
+
+        ``done`` receives the log index of a clean checkpoint, and a list of the places that may
+        still hold deleted data.
+        """
         if len(self.waiting) >= WAITING_MAX:
             raise no_room("Other erasures are under way. Wait for them to end.")
         self.waiting.append(_ErasureRequest(database, request, done))
@@ -120,7 +124,7 @@ class Erasure:
             yield
         segments = set(_names(self._disk, _LOG)) - {SPARE}
         yield from self._space.checkpoint()
-        last = self._replica.applied_index  # in those segments
+        last = self._replica.applied_index  # the last index that an archive needs from ``segments``
         if self._thread.machine.has_graph:
             numbers = [one.number for one in self._chosen(wanted) if not one.is_branch]
             branches = set[str]()  # the branches that exist when the last graph is clean
@@ -146,7 +150,10 @@ class Erasure:
             holders.append(["server", self._server, KEPT_FOR_ARCHIVE])
 
     def _await_archive(self, index: int, may_wait: bool) -> Job[bool]:
-        """Wait while a running archive lacks entries up to ``index``; return whether none does."""
+        """Wait for a running archiver to fetch the log up to ``index``.
+
+        Returns whether the archive no longer needs those entries.
+        """
         archiving, deadline = self._thread.machine.archiving, self._clock() + ARCHIVE_SECONDS
         while archiving.lost < archiving.awaited_index < index:
             if not may_wait or archiving.has_stopped or self._clock() > deadline:
@@ -178,7 +185,7 @@ class Erasure:
         return len(numbers)
 
     def _await_removal(self, segments: set[str], files: set[str]) -> Job[None]:
-        """Take checkpoints until these files of the log, and the unused other ones, are gone."""
+        """Take checkpoints until the log ``segments`` and the unused ``files`` are removed."""
         disk, snapshots, deadline = self._disk, self._snapshots, self._clock() + PATIENCE_SECONDS
         while True:
             until = self._clock() + _PAUSE_SECONDS
@@ -195,7 +202,9 @@ class Erasure:
 
 
 def _remaining(holders: list[Holder], database: ServerDatabase) -> list[_Holder]:
-    """Return the holders in a database that still retain their values."""
+    """Return those ``holders`` that still contain deleted values in the database's current
+    state.
+    """
     if holders:
         with suppress(CorruptionError):
             later = database.state(opened(database.committed() or Root.empty(), unfilled_index))
@@ -206,11 +215,13 @@ def _remaining(holders: list[Holder], database: ServerDatabase) -> list[_Holder]
 def _purge(
     purged: PurgedGraphs, side: SideReplica, numbers: list[int], used: set[int]
 ) -> dict[int, list[Holder]]:
-    """Give the first of these databases purged graphs, and return the holders of each.
+    """Purge deleted values from the databases ``numbers``, until ``ROUND_BYTES`` are written.
 
-    A past is purged if it has one period, as after ERASE PAST. Several share their blocks. The
-    ``used`` databases are opened here, because opening them in the state machine's thread would
-    block writes.
+    Returns, for each database handled, the places that may still hold deleted values.
+
+    A history is purged only if it has one period, as after ERASE PAST, because several periods
+    share their blocks. The ``used`` databases are opened here, because opening them in the state
+    machine's thread would block writes.
     """
     holders, tops = dict[int, list[Holder]](), dict[int, bytes]()
     with closing(purged.series):

@@ -36,7 +36,8 @@ REPEAT_SECONDS = 0.5
 SILENT_SECONDS = 5.0
 # The timeout for another server to write a checkpoint.
 CHECKPOINT_SECONDS_MAX = 300.0
-# The number of blocks looked up or listed in one batch. Each batch renews the peer's offer.
+# The number of blocks looked up or listed in one batch. Each batch's request also makes the peer
+# keep its offered checkpoint for longer.
 _STEP_NAMES = 2_048
 
 _Answer = TypeVar("_Answer", BlocksFound, CheckpointOffered)
@@ -54,7 +55,7 @@ class Fetching:
         self._clock = clock
         # Request numbers that differ from those of an earlier process.
         self._questions = itertools.count(int(clock() * 1e6))
-        self._asked = 0, 0  # the peer and the question
+        self._asked = 0, 0  # the peer id and the number of the pending request
         self._answer: RepairNote | None = None
 
     def on_answer(self, peer: int, answer: BlocksFound | CheckpointOffered) -> None:
@@ -136,7 +137,7 @@ class PartialCopy:
         return row and MappedBlock(draft.base.files.get(row.file, draft.file), row.place)
 
     def run(self, top: bytes, databases: Collection[int]) -> Job[Checkpoint]:
-        """Return the checkpoint with that top, in which only ``databases`` can be opened."""
+        """Fetch the checkpoint whose top block is ``top``. Only ``databases`` can be opened."""
         try:
             yield from self._get([top])
             pages = DirectoryReader(self, top)
@@ -155,7 +156,8 @@ class PartialCopy:
             file.is_left = True
         damage = self._blocks.damage
         for row in filter(None, map(self._table.get, list(damage.missing))):
-            if row.file in fetched:  # mapped, since a lost file may be larger than the memory
+            # Use mapped views, not copies, since a lost file may be larger than the memory.
+            if row.file in fetched:
                 damage.mend(row.name, fetched[row.file].view(row.place))
         files = {**self._draft.base.files, **fetched}
         return Checkpoint(
@@ -183,7 +185,7 @@ class PartialCopy:
                 raise GraphError("the other server's copy is damaged, too")
 
     def _keep_own(self, names: list[bytes]) -> list[bytes]:
-        """Enter the blocks of which this server has a good copy, and return the other names."""
+        """Add the blocks that are intact locally to the table, and return the other names."""
         base = self._draft.base
         for row in filter(None, map(base.table.get, names)):
             with suppress(CorruptionError):

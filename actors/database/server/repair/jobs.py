@@ -21,11 +21,11 @@ class JobRunner:
         self._submit = submit
         self._spawn = spawn
         self._job: Job[None] | None = None
-        self._abandoned: Future[Any] | None = None  # the thread's result that nobody awaits
+        self._abandoned: Future[Any] | None = None  # the result of a cancelled job's thread
 
     @property
     def is_busy(self) -> bool:
-        """Whether a job runs, or the thread of a cancelled one, which may still write its files."""
+        """Whether a job is running, or a cancelled job's thread that may still write files."""
         if self._abandoned is not None and self._abandoned.done():
             self._abandoned = None
         return self._job is not None or self._abandoned is not None

@@ -1,4 +1,4 @@
-"""Answers the servers that repair their files from this one's."""
+"""Serves blocks and checkpoints to other servers that are repairing their files."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ NAMES_MAX = 256
 
 
 class Lending:
-    """Hands out verified blocks, whatever else is damaged here. In the state machine's thread."""
+    """Serves verified blocks, even if others are damaged. Runs in the state machine's thread."""
 
     def __init__(
         self, thread: MachineThread, snapshots: SnapshotStore, clock: Callable[[], float]
@@ -33,8 +33,9 @@ class Lending:
         self._thread = thread
         self._snapshots = snapshots
         self._clock = clock
-        self._offered: dict[int, Checkpoint] = {}  # by peer; their files stay open
-        self._cut: dict[bytes, bytes] = {}  # the block in which the last answer ended
+        # The checkpoint offered to each peer, kept so that its files stay open.
+        self._offered: dict[int, Checkpoint] = {}
+        self._cut: dict[bytes, bytes] = {}  # the block that the last answer sent only in part
         self._asked_at = clock()
 
     def sweep(self) -> None:

@@ -1,9 +1,9 @@
-"""Rebuilds some databases of a running server from a checkpoint and the log behind it.
+"""Rebuilds some databases of a running server from a checkpoint and the log after it.
 
-The checkpoint may be this server's or another one's, of any moment that the kept entries reach. It
-is opened as a *side replica*, in which all other databases are suspended. That applies the entries
-as every replica does, so merges, resets and pasts need no code here. When it has reached the
-server's applied index, its databases take the place of the server's.
+The checkpoint may be this server's or another one's, provided that all log entries after it are
+kept. It is opened as a *side replica*, in which all other databases are suspended. The side replica
+applies the entries as every replica does, so merges, resets and pasts need no code here. When it
+has reached the server's applied index, its databases take the place of the server's.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ QUIET_SECONDS_MAX = 120.0
 
 
 class SideReplica(Replica):
-    """The databases ``numbers`` of a checkpoint of log index ``index``, in the log's ``format``."""
+    """A temporary replica of the databases ``numbers``, opened from a checkpoint at ``index``.
+
+    ``format`` is the format of the log.
+    """
 
     def __init__(
         self, graphs: StoredGraphs, index: int, format: int, numbers: Collection[int]
@@ -55,7 +58,10 @@ class SideReplica(Replica):
 
 
 class Rebuilder:
-    """Keeps the applied entries behind the newest checkpoint. In the state machine's thread."""
+    """Keeps the entries applied since the newest checkpoint, and rebuilds databases from them.
+
+    It belongs to the state machine's thread.
+    """
 
     def __init__(self, machine: StateMachine) -> None:
         self._machine = machine
@@ -95,7 +101,7 @@ class Rebuilder:
         return first - 1
 
     def is_quiet(self, database: ServerDatabase) -> bool:
-        """Whether no write to a database is executed and not yet committed."""
+        """Whether a database has no uncommitted write and no running long write."""
         writer = self._machine.writer
         return database.version == database.view_version and not writer.long_writes.of(database)
 

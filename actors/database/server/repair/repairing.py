@@ -41,7 +41,8 @@ RETRY_SECONDS, RETRY_SECONDS_MAX = 0.5, 60.0
 # The number of failed attempts after which damaged data counts as lost. One is not enough, because
 # the other servers may be repairing it, too.
 ATTEMPTS = 3
-# Good copies wait in memory for a checkpoint. Beyond this, the database is copied through a file.
+# The limit on intact block copies held in memory until the next checkpoint. If a repair needs more,
+# the whole database is copied through a file.
 COPIES_BYTES_MAX = 32 * 2**20
 # A leader whose repair exceeds this time hands over to a healthy server, and retries at this
 # interval.
@@ -87,12 +88,14 @@ class Repairer:
         self._replayed: set[int] = set()  # these are suspended, though their replay was tried
         self._lost: set[int] = set()
         self._owners_found_for: object = None
-        self._tried_in: object = None  # the circumstances of the last attempt
+        # The missing blocks, affected databases and reachable peers at the last attempt.
+        self._tried_in: object = None
         self._failures = 0
         self._retry_at = 0.0
         self._suspended_at = self._hand_over_at = inf
         self._has_found_damage = False
-        self._logged: set[str] = set()  # all blocks of a lost file have the same reason
+        # The reasons logged so far. All blocks of a lost file have the same one.
+        self._logged: set[str] = set()
         self._uncorrected: set[bytes] = set()  # the blocks whose parity has been tried
         self._copies_bytes = 0
         self.beyond_repair = ""  # what is wrong with a file that all databases need
@@ -128,7 +131,7 @@ class Repairer:
         self._unsavable.add(owner_of(graph))
 
     def restored(self) -> None:
-        """Restart, because a snapshot has replaced the state."""
+        """Start the repair over, because a snapshot has replaced the state."""
         self._runner.cancel()
         self._tried_in, self._unsavable = None, set()
         if self._members():
@@ -150,7 +153,7 @@ class Repairer:
         self._machine.host.post(SendNote(peer, note))
 
     def holds_checkpoint(self, *, is_needed: bool) -> bool:
-        """Whether a checkpoint must wait, because it would lack writes that can be replayed."""
+        """Whether a checkpoint must wait until a suspended database's writes are replayed."""
         suspended = self._databases.suspended
         if not (suspended and (fresh := suspended - self._snapshots.blocks.base.catalog.suspended)):
             self._suspended_at = inf
@@ -226,7 +229,7 @@ class Repairer:
         self._suspend_unsavable()
         yield from self._replay(self._damaged() - self._owners)
         if set(self._damage.missing) - names:
-            return  # the next attempt begins at once, with the cheapest way
+            return  # more damage was found, so start over at once with the cheapest repair
         self._replayed = set(self._databases.suspended)
         left = self._damaged()
         for peer in peers:
@@ -309,7 +312,8 @@ class Repairer:
                 fetch, whole = partial(self._fetching.blocks, peer), set(offered.databases)
                 copy = PartialCopy(self._snapshots.blocks, fetch, self._runner, host.free_bytes)
                 checkpoint = yield from copy.run(offered.top, whole)
-                if whole & checkpoint.catalog.suspended:  # repaired since, so a later one has it
+                # The peer repaired the database after this checkpoint, so a later one is needed.
+                if whole & checkpoint.catalog.suspended:
                     self._machine.ask_for_entry(offered.index + 1)
                 return (yield from self._rebuild(checkpoint, offered.index, whole, whole))
         except GraphError as error:

@@ -1,8 +1,8 @@
 """Gives disk space back at once: when the disk is nearly full, and for an erasure.
 
-Otherwise a server keeps some log behind its checkpoint, and empties a file only when half of it is
-dead. Here a checkpoint cuts the whole log, and further ones move the live blocks out of the files.
-They may use the *reserve*: the space that is left when other writes are refused.
+Normally a server keeps some log entries that its checkpoint covers, and empties a file only when
+half of it is dead. Here a checkpoint cuts the whole log, and further ones move the live blocks out
+of the files. They may use the *reserve*: the space that is left when other writes are refused.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ __all__ = ["Space"]
 
 # On a full disk, a file is emptied if more than this part of it is dead.
 DEAD_PART = 0.05
-# The pause between two rounds on a full disk, in which deletions gather.
+# The pause between two rounds of freeing space on a full disk, so that deletions can accumulate.
 PAUSE_SECONDS = 1.0
-# The timeout for a checkpoint to begin. It expires without a leader, or during a restore.
+# The timeout for a checkpoint to begin. None may be possible without a leader, or during a restore.
 BEGIN_SECONDS_MAX = 60.0
 # Copying a file with fewer live bytes than this is faster than punching holes in it.
 PUNCHED_BYTES_MIN = 2**20
 # The time that transactions and readers get to release renumbered files, before those are copied.
 RELEASE_SECONDS = 5.0
-# The maximum wait, before that, for a running digest of an earlier state.
+# The maximum wait for a running digest, which keeps old files in use. ``RELEASE_SECONDS`` follows.
 DIGEST_SECONDS_MAX = 120.0
 
 
@@ -63,13 +63,13 @@ class Space:
         return has_news and self._thread.takes_snapshots and self._clock() >= self._due_at
 
     def free(self) -> Job[None]:
-        live_bytes = 0  # when the files to empty were chosen
+        live_bytes = 0  # the size of the live blocks when the files to empty were chosen
         with suppress(GraphError), self.using_reserve():
             yield from self.checkpoint()
             live_bytes = self._blocks.base.size
             yield from self.empty_files(DEAD_PART)
         self.close_old_files()
-        # The checkpoints that emptied the files have also stored the deletions that came meanwhile.
+        # If the live data has shrunk, more was deleted during this round, so another one is due.
         self._freed_at = -1 if self._blocks.base.size < live_bytes else self._thread.saved_count
         self._due_at = self._clock() + PAUSE_SECONDS
 
@@ -125,7 +125,8 @@ class Space:
         deadline, collected_at = self._clock() + RELEASE_SECONDS, self._clock()
         while self._clock() < deadline and any(disk.is_shared(f.path) for f in files.values()):
             if self._clock() >= collected_at:
-                gc.collect()  # also in a user's program, since old states have cycles
+                # Collect even when embedded in a user's program: old states have reference cycles.
+                gc.collect()
                 collected_at = self._clock() + PAUSE_SECONDS
             yield
         punched = yield from runner.in_thread(lambda: {n for n in files if punch(disk, files[n])})
