@@ -10,6 +10,7 @@ import io
 import json
 import os
 import shutil
+import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import redirect_stdout, suppress
@@ -20,6 +21,7 @@ import neo4j
 import pytest
 from neo4j.exceptions import DriverError, Neo4jError
 
+import rayft
 from rayft.actors.base.limits import DISK_FREE_BYTES_MIN
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.administration_commands import replace_server, servers
@@ -59,8 +61,8 @@ NEED_A_LEADER = (
 class Operator:
     """Reaches the cluster through host 1."""
 
-    def __init__(self, rig, folder):
-        self.rig, self.folder = rig, folder
+    def __init__(self, rig, folder, standby):
+        self.rig, self.folder, self.standby = rig, folder, standby
         self.database = HostedDatabase(rig, ["--readers=0"], replication_timeout=8000)
         self.flag = f"--address={self.database.address(1)}"
         entries = [[h.number, h.address, RPC_PORT, *["join"] * (h.number > 1)] for h in rig.hosts]
@@ -79,6 +81,9 @@ class Operator:
                 return [self.run(query, on, host)]
 
         return eventually(attempt, query, START_SECONDS)[0]
+
+    def start(self, *words):
+        return self.rig.place.run_program([sys.executable, "-m", "rayft", *words])
 
     def page(self, path, host=1):
         url = f"http://{self.database.address(host)}{path}"
@@ -99,9 +104,8 @@ class Operator:
             self.rig[host].run("kill", f"-{name}", pid)
 
     def await_status(self, status):
-        began, wanted = time.monotonic(), [["online"], [status], ["online"]]
+        wanted = [["online"], [status], ["online"]]
         eventually(lambda: self.run("SHOW GROUPS YIELD status") == wanted, status, START_SECONDS)
-        print(f"group 1 is '{status}' after {time.monotonic() - began:.1f} s")
 
     def problems(self):
         """The groups of which `rayft status` reports problems."""
@@ -112,33 +116,63 @@ class Operator:
     def check(self, name, status):
         """Check statements, commands and monitoring while group 1 has a status."""
         has_leader = status == "full"
-        with ThreadPoolExecutor(12) as pool:
+        statements = OF_HEALTHY_GROUPS.format(name=name).split(";")
+        with ThreadPoolExecutor(16) as pool:
+            monitors = self.watch_monitoring(pool, name, status)
             if has_leader:  # until it is known to be full, it may get a new database
                 self.await_status(status)
-            statements = OF_HEALTHY_GROUPS.format(name=name).split(";")
             healthy = pool.submit(lambda: [self.run(text, "moved") for text in statements])
-            self.await_status(status)
+            for monitor in monitors:
+                monitor.result()
             needing = NEED_ROOM if has_leader else NEED_A_LEADER
             failing = {text: pool.submit(self.run, text.format(name=name)) for text in needing}
             saved = pool.submit(backup, [f"{self.folder}/", self.flag])
-            self.check_monitoring(has_leader)
+            commands = pool.submit(self.check_commands, has_leader)
             healthy.result()
+            unerased = [row[:2] for row in self.run("ERASE DELETED DATA")]
+            assert has_leader or ["group", "1"] in unerased
+            commands.result()
             for text, future in failing.items():
                 assert "group 1" in str(future.exception()).lower(), text
             assert saved.result() in ((0,) if has_leader else (0, 3))  # a follower may answer
-        eventually(lambda: self.problems() == [1], "the status names group 1 alone")
         self.run("CREATE (:Mistake)", "kept")
         assert restore([f"{self.folder}/", "--database=kept", "--replace", self.flag]) == 0
         assert self.run(COUNT, "kept", default_access_mode=neo4j.READ_ACCESS) == [[7]]
         assert servers([self.flag]) == (0 if has_leader else 1)
+        self.await_standby("moved")
 
-    def check_monitoring(self, has_leader):
+    def check_commands(self, has_leader):
+        ping = self.start("ping", self.flag)
+        if not has_leader:
+            restart = self.start("restart", "--rolling", self.flag)
+            assert restart.wait() == 1
+            assert "group 1" in restart.output
+        assert ping.wait() == (0 if has_leader else 1), ping.output
+        assert ping.output.count(" leader  ") == (3 if has_leader else 2), ping.output
+
+    def await_standby(self, name):
+        count = self.run(COUNT, name)
+        with connect(self.standby) as driver, driver.session(database=name) as session:
+            eventually(lambda: session.run(COUNT).values() == count, "the standby follows")
+
+    def watch_monitoring(self, pool, name, status):
+        """Return a future for each monitor. With ``pytest -s``, each prints its delay."""
+        began, has_leader = time.monotonic(), status == "full"
         paths = {"ready": 200, "writable": 200, "ready?group=2": 200, "writable?group=1": 503}
         paths |= {"caught-up": 200, "ready?group=1": 200 if has_leader else 503}
-        for path, code in paths.items():
-            eventually(lambda p=path, c=code: self.page(f"/health/{p}")[0] == c, path)
         gauge = f'rayft_group_has_leader{{group="1",rayft_group="1"}} {has_leader:.1f}'
-        eventually(lambda: gauge in self.page("/metrics")[1], gauge)
+        probes = {
+            "SHOW GROUPS": lambda: self.run("SHOW GROUPS YIELD status")[1] == [status],
+            "rayft status": lambda: self.problems() == [1],
+            "health": lambda: all(self.page(f"/health/{p}")[0] == paths[p] for p in paths),
+            "the gauge": lambda: gauge in self.page("/metrics")[1],
+        }
+
+        def watch(monitor):
+            eventually(probes[monitor], f"{monitor} shows that group 1 is {name}", START_SECONDS)
+            print(f"{name}: {monitor} after {time.monotonic() - began:.1f} s", file=sys.stderr)
+
+        return [pool.submit(watch, monitor) for monitor in probes]
 
 
 def create_groups(operator):
@@ -169,14 +203,17 @@ def fill_disk(host):
 
 
 def test_a_group_is_paused_cut_off_filled_and_destroyed(tmp_path):
-    with Rig(hosts=3, disk_mib=500) as rig:
-        operator, others = Operator(rig, tmp_path), rig.hosts[1:]
+    with rayft.open() as standby, Rig(hosts=3, disk_mib=500) as rig:
+        operator, others = Operator(rig, tmp_path, standby.serve()), rig.hosts[1:]
         create_groups(operator)
+        source = f"bolt://{operator.database.address(1)}"
+        follow = operator.start("follow", source, f"--address={operator.standby}")
         archive = rig.client.disk / "rayft" / "backups"
         schedule = rig.client.start(
             "python3", "-m", "rayft", "backup", "backups/", "--every=1d", operator.flag
         )
         schedule.wait_for("all 4 databases")
+        follow.wait_for("up to date")
         for _ in range(50):
             operator.run("CREATE ()", "sales")
 
@@ -185,8 +222,11 @@ def test_a_group_is_paused_cut_off_filled_and_destroyed(tmp_path):
         leader = eventually(lambda: operator.run("SHOW GROUPS")[1][2], "a leader")
         paused = leader, 1 if leader != 1 else 2
         operator.signal("STOP", paused)
-        operator.run("CREATE ()", "moved", host=3)
-        operator.check("paused", "no leader")
+        with ThreadPoolExecutor() as pool:
+            write = pool.submit(operator.run, "CREATE ()", "moved", host=3)
+            operator.check("paused", "no leader")
+            write.result()
+        follow.wait_for("sales is not followed: .*[Gg]roup 1")
         operator.signal("CONT", paused)
         operator.await_status("online")
 
