@@ -24,9 +24,8 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
 from rayft.graph.errors import LimitError
 from rayft.graph.restricted.estimates import counts_of
-from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.storage.schema import NODE
 from rayft.graph.values.vector import Chunk, IntArray, Kind
 
 __all__ = [
@@ -47,11 +46,6 @@ ROWS_BYTES_MAX = 16 << 20
 _SAMPLED_ROWS, _SAMPLED_LEVELS = 8, 3
 _PAGE_IDS = 1 << 17
 _END = 1 << 62
-# While this fraction of all ids is in use, ranges of equal width are balanced enough.
-_DENSE_FRACTION = 0.9
-# The live ids in a bucket of the histogram. Its bounds are rounded to this, too, so that they do
-# not show a restricted user the id of a hidden entity.
-_BUCKET_IDS = 4_096
 
 
 class InPartOperator(Operator):
@@ -89,33 +83,10 @@ def in_range(operator: Operator, execution: Execution, ids: IdRange) -> Iterator
 
 
 def equal_range(operator: Operator, root: GraphReads, number: int, count: int) -> IdRange:
-    """One of ``count`` ranges of ids that hold about equally many entities.
-
-    Each part computes its own range. The ranges ignore the user's privileges, because those may
-    change between two parts, which would then lose or repeat rows.
-    """
-    entity = NODE if isinstance(_first_scan(operator), NodeScanOperator) else RELATIONSHIP
-    bounds = _histogram_bounds(stored_root(root), entity)
-
-    def cut(part: int) -> int:
-        bucket, rest = divmod(part * (len(bounds) - 1), count)
-        width = bounds[bucket + 1] - bounds[bucket] if rest else 0
-        return bounds[bucket] + width * rest // count
-
-    return cut(number), cut(number + 1)
-
-
-def _histogram_bounds(root: GraphReads, entity: str) -> list[int]:
-    """The bounds of an equi-depth histogram of the live ids."""
-    end = root.next_node_id if entity == NODE else root.next_relationship_id
-    live = root.node_count if entity == NODE else root.relationship_count
-    if live >= _DENSE_FRACTION * end:
-        return [0, end]
-    seen, starts = 0, list[int]()
-    for ids in pages_of(root, entity, None):
-        starts += (ids[-seen % _BUCKET_IDS :: _BUCKET_IDS] // _BUCKET_IDS * _BUCKET_IDS).tolist()
-        seen += len(ids)
-    return [*starts, end]
+    """One of ``count`` equal ranges of all ids, for a part that knows nothing of the others."""
+    of_nodes = isinstance(_first_scan(operator), NodeScanOperator)
+    end = root.next_node_id if of_nodes else root.next_relationship_id
+    return end * number // count, end * (number + 1) // count
 
 
 def pages_of(root: GraphReads, entity: str, label: str | None) -> Iterator[IntArray]:

@@ -1,7 +1,6 @@
 """Statements give the same answers on a young graph and on a packed one with ids beyond 2^40."""
 
 import numpy as np
-import pytest
 from engine_support import Graph
 
 from rayft.graph.algorithms.neighbours import Neighbours
@@ -54,19 +53,6 @@ def test_an_aged_graph_answers_like_a_young_one(monkeypatch):
     graph = Graph(*SCRIPT)
     assert answers(graph) == expected and all(expected)
     assert graph.root.has_packs and graph.value("MATCH (n) RETURN min(id(n))") >= FIRST_ID
-
-
-@pytest.mark.parametrize("pattern", ["(x)", "()-[x]->()"])
-def test_the_parts_of_a_read_share_the_live_entities_evenly(pattern):
-    graph, write_set = Graph(), WriteSet()
-    ids = np.concatenate([np.arange(10_000) * 20, np.arange(30_000) + FIRST_ID])
-    write_set.create_nodes(ids, (), {})
-    write_set.create_relationships(ids, "R", ids, ids, {})
-    graph.root.apply(write_set)
-    prepared = graph.engine.prepare(f"MATCH {pattern} RETURN id(x)")
-    parts = [graph.transaction().run(prepared, {}, (part, 3)).rows() for part in range(3)]
-    assert [id for rows in parts for (id,) in rows] == ids.tolist()
-    assert max(map(len, parts)) < len(ids) / 2
 
 
 def test_pairs_of_a_row_and_a_high_id_do_not_overflow():
