@@ -21,7 +21,7 @@ from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.property_rules import pattern_text
 from rayft.actors.database.gateway.commands.tables import Table
-from rayft.actors.database.gateway.commands.user_tables import Users, yields_all
+from rayft.actors.database.gateway.commands.user_tables import Users
 from rayft.actors.database.rpc import requests
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -87,7 +87,7 @@ async def _roles(context: CommandContext, action: c.ShowRoles) -> Table:
         ]
     else:
         fields, rows = ["role"], [[role] for role in members]
-    if yields_all(context):
+    if context.has_yield:
         return [*fields, "immutable"], [[*row, row[0] in BUILT_IN] for row in rows]
     return fields, rows
 
@@ -170,7 +170,7 @@ async def _table(
     if not form:
         fields = [*_COLUMNS, "user"] if for_users else _COLUMNS
         return fields, await asyncio.to_thread(lambda: [_row(one)[: len(fields)] for one in held])
-    fields = ["command", "immutable"] if yields_all(context) else ["command"]
+    fields = ["command", "immutable"] if context.has_yield else ["command"]
 
     def rows() -> list[list[Any]]:
         found = {_command(one, form == "REVOKE", for_users): one.role in BUILT_IN for one in held}

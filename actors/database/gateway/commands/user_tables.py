@@ -12,7 +12,7 @@ from rayft.actors.database.rpc import requests
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.literals import quoted_name
 
-__all__ = ["FUNCTIONS", "Users", "own_name_unless_administrator", "own_user", "yields_all"]
+__all__ = ["FUNCTIONS", "Users", "own_name_unless_administrator", "own_user"]
 
 Users: TypeAlias = Sequence[Mapping[str, Any]]
 
@@ -35,12 +35,6 @@ async def own_name_unless_administrator(context: CommandContext) -> str | None:
     user = await own_user(context)
     administers = user.get("administers", False)
     return None if administers else client.impersonated or client.login.name
-
-
-def yields_all(context: CommandContext) -> bool:
-    """Whether a command has YIELD, and so gets the columns that are not shown by default."""
-    selection = context.step.command.selection
-    return selection is not None and bool(selection.yields or selection.all_columns)
 
 
 async def _all_users(context: CommandContext, *, with_hashes: bool = False) -> Users:
@@ -72,7 +66,7 @@ async def _users(context: CommandContext, action: c.ShowUsers) -> Table:
 async def _user_commands(context: CommandContext, action: c.ShowUserCommands) -> Table:
     """Statements that create the same users in another cluster."""
     users = await _all_users(context, with_hashes=True)
-    width = 3 if yields_all(context) else 1
+    width = 3 if context.has_yield else 1
     rows = []
     for user in users:
         command = (
