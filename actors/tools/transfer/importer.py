@@ -147,7 +147,7 @@ class ImportReport:
             (references, True, "reference does not fit", "references do not fit"),
         ):
             if count:
-                remark = "; the rows themselves are imported" if is_reference else ""
+                remark = "; the rows themselves are imported" if is_reference and not rows else ""
                 listed = [f"  {row}" for row in self.skipped if row.is_reference == is_reference]
                 lines += [f"{count:,} {one if count == 1 else many}{remark}:", *listed[:SHOWN_MAX]]
                 lines += ["  ..."] * (count > SHOWN_MAX)
