@@ -1,8 +1,8 @@
 """A write buffer across groups, for loads whose batches are spread over a large graph.
 
-Such a batch has a few entries for each of thousands of groups, and to change a group costs as much
-as a hundred entries. So the batches are only cut by group and kept. A group takes in its pieces
-when somebody asks for it, and all groups do when the buffer is full.
+Such a batch has a few entries for each of thousands of groups, and updating a group has a fixed
+cost of about a hundred entries. So a batch is only split by group and buffered. A group merges its
+buffered entries when it is accessed, and all groups do so when the buffer is full.
 
 A group's state after a batch is the same in all forks that have the batch. So the batch caches that
 state, and readers, checkpoints and the next write compute it only once.
@@ -30,9 +30,9 @@ class _BufferedBatch(NamedTuple):
 
 @final
 class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
-    """Stands for an adjacency's dictionary of groups. Any thread may read while none writes.
+    """An adjacency's groups behind a write buffer. Any thread may read while none writes.
 
-    ``base`` has the groups without the entries of the batches, which take ``size_bytes``.
+    ``base`` has the groups without the buffered entries. ``size_bytes`` is the buffer's size.
     """
 
     def __init__(self, base: dict[int, AdjacencyGroup]) -> None:
@@ -57,7 +57,7 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         return len(self._batches) >= _BATCHES_MAX or self.size_bytes >= _BYTES_MAX
 
     def complete(self) -> dict[int, AdjacencyGroup] | None:
-        """All groups, if each has taken in its pieces already. Reads no block."""
+        """Return all groups, or None if any still has buffered entries to merge. Reads no block."""
         groups = {}
         for number in self.base:
             groups[number], pieces, _ = self._latest(number)
@@ -66,7 +66,9 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         return groups
 
     def made(self) -> list[AdjacencyGroup]:
-        """The groups that exist as objects, with or without the entries of the batches."""
+        """Return all existing versions of groups: those in ``base``, and those cached by
+        batches.
+        """
         later = [group for batch in self._batches for group in batch.groups.copy().values()]
         return [*self.base.values(), *later]
 
@@ -74,7 +76,7 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         return {number: self[number] for number in self.base}
 
     def _latest(self, number: int) -> tuple[AdjacencyGroup, list[bytes], _BufferedBatch | None]:
-        """The newest version of a group, the pieces that it lacks, and the batch that keeps it."""
+        """Return a group's newest version, its unmerged entries, and the batch that caches it."""
         pieces: list[bytes] = []
         for batch in reversed(self._batches[self._included.get(number, 0) :]):
             if (known := batch.groups.get(number)) is not None:

@@ -1,8 +1,8 @@
-"""Flat copies: the lists of some types of all nodes in one array, for bulk reads.
+"""Flat copies: all adjacency lists of the selected types in one array, for bulk reads.
 
-The forks of an adjacency share its copy. One that writes marks the node in the copy, and reads
-marked nodes from their groups from then on. The marks are shared too, so a fork copies nothing: a
-mark that another fork has set only sends a reader the slower way.
+The forks of an adjacency share its flat copy. A fork that changes a node's list marks the node as
+stale in the copy, and from then on reads marked nodes from their groups. The marks are shared too,
+so forking copies nothing. A mark set by another fork only makes a read slower, never wrong.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _SPARSENESS_MAX = 8
 
 
 class _GroupPositions(NamedTuple):
-    """The positions of nodes in a copy that has their groups end to end."""
+    """Maps node ids to positions in a flat copy, in which the groups are concatenated."""
 
     packing: Packing
     groups: ChunkIndex
@@ -42,9 +42,9 @@ class _GroupPositions(NamedTuple):
 
 
 class FlatAdjacency:
-    """The lists of some nodes in CSR form. ``positions`` finds nodes in ``counts``.
+    """Adjacency lists in CSR form. ``positions`` maps node ids to indexes in ``counts``.
 
-    ``counts`` has a node without entries at either end, which stands for all positions beyond it.
+    ``counts`` has an empty sentinel at each end, to which out-of-range positions are clipped.
     """
 
     __slots__ = (
@@ -118,7 +118,7 @@ class FlatCopy:
 
 
 class GroupsCopy(FlatCopy):
-    """The flat copy of an adjacency, in which writes mark their nodes."""
+    """The flat copy of an adjacency. Writes mark the nodes for which it has become stale."""
 
     __slots__ = ("_positions",)
 
@@ -140,9 +140,11 @@ def flat_copy(
     count: int,
     table: RelationshipTable,
 ) -> GroupsCopy | None:
-    """Copy the at most ``count`` entries of some types; None if there is no room for that.
+    """Build a flat copy of the entries of ``types``, or return None if memory is short.
 
-    The nodes of the groups ``left_out`` are marked.
+    ``count`` is an upper bound of the number of these entries.
+
+    The groups ``left_out`` are not copied, and their nodes are marked as stale.
     """
     numbers = sorted(groups)
     index = ChunkIndex(numbers, _SPARSENESS_MAX)

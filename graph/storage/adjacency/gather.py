@@ -1,7 +1,7 @@
-"""Reads the lists of many nodes from the runs of their groups, where they lie.
+"""Reads the adjacency lists of many nodes directly from the sorted runs of their groups.
 
-Each run costs a few NumPy calls, to find the stretches of its nodes and then to take their entries.
-All that lies between and after those two steps is done once for all runs.
+A *stretch* is the range of one node's entries in a run. Each run costs a few NumPy calls to find
+the stretches, and a few more to fetch their entries. All other work is done once for all runs.
 """
 
 from __future__ import annotations
@@ -47,7 +47,9 @@ class Stretches:
     ) -> None:
         self._types = types
         self._picked = types if types is not None and len(types) > SEARCHED_TYPES_MAX else None
-        self._found: list[tuple[Entries, IntArray, Array, Array]] = []  # with rows, starts, stops
+        # For each searched run: its entries, the input rows, and each row's start and stop in the
+        # run.
+        self._found: list[tuple[Entries, IntArray, Array, Array]] = []
         self._marked: BoolArray = np.zeros(len(ids), dtype=np.bool_)
         order, numbers, cuts = sorted_by_chunk(ids)
         self._is_ordered = order is None

@@ -43,20 +43,20 @@ _TAIL_MAX = 1_024
 # A run is merged with the newer entries if the ratio of its size to theirs is at most this.
 _MERGE_RATIO = 3
 _DEAD_SPARE = 256
-# A shorter list is joined from its runs again for each read.
+# A node's list, merged from several runs, is cached only if it is longer than this.
 _JOINED_MIN = 256
 ALL_NODES = (1 << CHUNK_IDS) - 1
 
 
 def node_bits(local: Array | slice) -> int:
-    """A number with the bits of these nodes set."""
+    """Return a bit set of the nodes at the offsets ``local`` within their group."""
     marks = np.zeros(CHUNK_IDS, dtype=np.bool_)
     marks[local] = True
     return int.from_bytes(np.packbits(marks, bitorder="little").tobytes(), "little")
 
 
 class _Joined:
-    """The long lists of a group's hubs, by node and types, each joined from several places."""
+    """Caches the merged adjacency lists of a group's high-degree nodes, by node and types."""
 
     __slots__ = ("__weakref__", "lists")
 
@@ -73,8 +73,9 @@ class AdjacencyGroup:
     Of its ``size`` entries, ``dead`` have a deleted relationship. ``nodes_with_dead`` has a bit for
     each node that may have such an entry.
 
-    An opened group has its latest entries at the start of its ``patch``; a reader calls ``decode``
-    while ``latest`` is empty. ``legacy`` is the group as an older format has stored it.
+    A group opened from blocks has its latest entries encoded at the start of ``patch``. A reader
+    must call ``decode`` if ``latest`` is empty. ``legacy`` is the group's stored form in an older
+    format.
     """
 
     __slots__ = (
@@ -113,7 +114,7 @@ class AdjacencyGroup:
         return twin
 
     def decode(self) -> dict[int, tuple[Entry, ...]]:
-        """Set and return ``latest`` of an opened group."""
+        """Decode the latest entries from the stored patch into ``latest``, and return it."""
         latest: dict[int, tuple[Entry, ...]] = {}
         for entry in zip(*self.latest_table().tolist(), strict=True):
             local = entry[0] >> TYPE_BITS
@@ -141,7 +142,7 @@ class AdjacencyGroup:
     def has_tail(self) -> bool:
         return bool(self.runs) and self.runs[-1].size <= _TAIL_MAX
 
-    # writes; ``table`` has the change already
+    # Writes. The caller has already applied the change to the relationship ``table``.
 
     def append_one(self, entry: Entry, table: RelationshipTable) -> None:
         if self.latest_count >= _LATEST_MAX:
@@ -153,7 +154,7 @@ class AdjacencyGroup:
         self.size += 1
 
     def append(self, entries: bytes, table: RelationshipTable | None) -> None:
-        """Add entries that are given as a piece of an ``Unsorted`` chain.
+        """Add ``entries``, given as the bytes of int64 triples (key, relationship, neighbour).
 
         Without a ``table``, a merge keeps the dead entries.
         """
@@ -172,8 +173,8 @@ class AdjacencyGroup:
             self._set_runs((*runs, AdjacencyRun(size, (added, older))), 0)
             return
         parts = [sorted_entries((added, older))]
-        # A checkpoint merges a stored first run, one group at a time. Here it would come back to
-        # the heap, and a large load would hold the lists of all groups at once.
+        # Leave a stored first run for the checkpoint to merge, one group at a time. Merging it here
+        # would load it into memory, and a bulk load would hold the lists of all groups at once.
         kept = int(bool(runs) and runs[0].extent is not None)
         while len(runs) > kept and size * _MERGE_RATIO >= runs[-1].size:
             size += runs[-1].size
@@ -193,7 +194,10 @@ class AdjacencyGroup:
             self.nodes_with_dead = 0
 
     def count_deleted(self, count: int, nodes: int, table: RelationshipTable) -> None:
-        """Count deleted entries of the nodes with the bits ``nodes``; compact if many are dead."""
+        """Record ``count`` deleted entries, and compact the group if many entries are dead.
+
+        ``nodes`` is the bit set of the nodes that have these entries.
+        """
         self.nodes_with_dead |= nodes
         self.dead += count
         self._joined = None

@@ -61,8 +61,9 @@ _BULK_ENTRIES = 512
 _BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
 # Above this number of a node's entries in a run, reads return views: the caller may stop early.
 LISTED_MAX = 256
-# Debt is measured in units of the time that an expansion spends on one run. These constants give
-# the equivalent work: nodes read one by one, nodes read from runs, and entries copied.
+# *Debt* is the read work that a flat copy would have saved. Its unit is the time that an expansion
+# spends on one run. These constants give the work that equals one unit: nodes read one by one,
+# nodes read from runs, and entries copied.
 _NODES_PER_RUN = 6
 _ROWS_PER_RUN = 64
 _ENTRIES_PER_RUN = 1_024
@@ -79,7 +80,7 @@ _NOT_INCIDENT: Incident = ((), ())
 class Adjacency:
     """The lists of one direction, copied on write by group.
 
-    ``table`` is the relationship table of the root that asks. For a write, it has the change.
+    ``table`` is the calling root's relationship table, which a write must have updated first.
     Methods take the ids of nodes. The groups are laid out by their slots under ``packing``.
     """
 
@@ -90,9 +91,11 @@ class Adjacency:
         self.packing = NO_PACKS
         # This may also be a lazily loaded mapping from ``stored/parts.py``.
         self.groups: dict[int, AdjacencyGroup] | PartMap[AdjacencyGroup] | BufferedGroups = {}
-        # Each flat copy has a flag: if it is exact, its stale marks do not apply to this adjacency.
+        # The flat copies by types, each with a flag that is True if the copy is up to date for this
+        # adjacency. Its stale marks then come from other forks, and can be ignored.
         self._copies: dict[Selection, tuple[GroupsCopy, bool]] = {}
-        self._debts: dict[Selection, int] = {}  # shared with all forks
+        # By types: the read work that a flat copy would have saved. All forks share the counters.
+        self._debts: dict[Selection, int] = {}
 
     def copy(self, epoch: Epoch) -> Adjacency:
         twin = Adjacency.__new__(Adjacency)
@@ -114,7 +117,7 @@ class Adjacency:
         return group
 
     def _mark(self, nodes: IntArray | int, numbers: IntArray | int) -> None:
-        """Mark nodes in the copies that have one of the types ``numbers``."""
+        """Mark ``nodes`` as stale in the flat copies that cover any of the type ids ``numbers``."""
         written = {numbers} if isinstance(numbers, int) else set(numbers.tolist())
         for types, (copy, _) in self._copies.items():
             if (types is None or not written.isdisjoint(types)) and copy.lists:
@@ -133,7 +136,7 @@ class Adjacency:
         self._own(node >> CHUNK_BITS).append_one(entry, table)
 
     def add(self, table: RelationshipTable, numbers: IntArray | int, edges: Edges) -> None:
-        """Add entries of the types ``numbers``. ``edges`` has nodes in place of rows."""
+        """Add ``edges``, given as (nodes, relationships, neighbours), with type ids ``numbers``."""
         nodes, relationships, neighbours = edges
         if self._copies:
             self._mark(nodes, numbers)
@@ -342,7 +345,9 @@ class Adjacency:
     def _copied(
         self, types: Selection, ids: IntArray
     ) -> tuple[FlatAdjacency | None, IntArray | None]:
-        """A copy that helps to read ``ids``, and the rows that it is out of date for."""
+        """Return a flat copy worth using for ``ids``, if any, and the rows for which it is
+        stale.
+        """
         known = self._copies.get(types)
         if known is None or (lists := known[0].lists) is None:
             return None, None
@@ -476,7 +481,10 @@ def _are_few(ids: IntArray) -> bool:
 
 
 def _joined(older: Incident, newer: Incident) -> Incident:
-    """Join two lists of one type. Transactions do not commit in the order of their ids."""
+    """Merge two lists of one type in the order of their relationship ids.
+
+    ``newer`` may have lower ids, because transactions do not commit in the order of their ids.
+    """
     relationships, neighbours = [*older[0], *newer[0]], [*older[1], *newer[1]]
     if older[0] and newer[0] and older[0][-1] > newer[0][0]:
         return _sorted(relationships, relationships, neighbours)

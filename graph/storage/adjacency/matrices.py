@@ -5,8 +5,9 @@ columns only for the nodes that have such a relationship, so its size depends on
 relationships of its types.
 
 A matrix is built from the relationship table in one pass and one sort, or from the matrix of the
-other direction. A root that writes a few relationships of its types lists them, and its next reader
-patches a copy. More writes drop it.
+other direction. A root records a few later changes to relationships of these types, and the next
+reader applies them to a copy of the matrix. After more than ``CHANGES_MAX`` changes, the matrix is
+dropped.
 """
 
 from __future__ import annotations
@@ -43,7 +44,8 @@ BUILDING_BYTES, _KEPT_BYTES = 48, 24
 CHANGES_MAX = 512
 # The source and the target of a relationship, and 1 if it was created or -1 if it was deleted.
 Change = tuple[int, int, int]
-# Matrices without parallel relationships share their counts, which would be most of their memory.
+# Arrays of ones, by length. Matrices without parallel relationships share them as their ``counts``,
+# which would otherwise be most of their memory.
 _ONES: WeakValueDictionary[int, npt.NDArray[np.float64]] = WeakValueDictionary()
 
 
@@ -60,7 +62,8 @@ class AdjacencyMatrix(NamedTuple):
     columns: Array
     counts: npt.NDArray[np.float64]
     is_simple: bool  # whether all counts are 1
-    # Caches whether all nodes of a side (0: sources) have a label, with the epoch of the labels.
+    # Caches whether all sources (side 0) or targets (side 1) have a label. Maps (side, label) to
+    # the epoch of the label table and the answer.
     labelled: dict[tuple[int, str], tuple[object, bool]]
 
     @property
@@ -81,7 +84,7 @@ class MatrixCopy:
         self._making = threading.Lock()
 
     def after(self, changes: Sequence[Change]) -> MatrixCopy | None:
-        """The copy for a root that has made some more changes; None if patching would not pay."""
+        """Return a cache entry that also records ``changes``; None if patching would not pay."""
         older, earlier = self._older or (self, ())
         if older.matrix is None or len(earlier) + len(changes) > CHANGES_MAX:
             return None
@@ -92,7 +95,7 @@ class MatrixCopy:
         return (older := self._older) is not None and older[0].matrix is not None
 
     def patched(self, direction: str) -> AdjacencyMatrix | None:
-        """The older matrix with the changes since; None if there is none."""
+        """Return the earlier matrix with the recorded changes applied; None if it is not cached."""
         older, changes = self._older or (self, ())
         if (matrix := older.matrix) is None:
             return None
@@ -141,7 +144,7 @@ def matrix_between(sources: IntArray, targets: IntArray) -> AdjacencyMatrix:
 
 
 def transposed(matrix: AdjacencyMatrix) -> AdjacencyMatrix:
-    """A matrix without parallel relationships in the other direction. The two share their nodes."""
+    """Transpose a matrix that has no parallel relationships. The node arrays are shared."""
     rows = np.arange(len(matrix.sources), dtype=matrix.starts.dtype).repeat(np.diff(matrix.starts))
     labelled = {(1 - side, label): known for (side, label), known in matrix.labelled.copy().items()}
     made = _sorted_matrix(matrix.targets, matrix.sources, matrix.columns.astype(np.int64), rows)
@@ -172,7 +175,10 @@ def _sorted_matrix(
 
 
 def _ones(count: int) -> npt.NDArray[np.float64]:
-    """A view of at least half of a shared array. SciPy would copy a smaller part."""
+    """Return ``count`` ones as a view of a shared array.
+
+    The view covers at least half of the array, because SciPy would copy a smaller view.
+    """
     size = 1 << max(count - 1, 0).bit_length()
     ones = _ONES.get(size)
     if ones is None:

@@ -24,7 +24,7 @@ def patched(
     counts: Array | None,
     changes: Mapping[tuple[int, int], int],
 ) -> tuple[IntArray, IntArray, Array, Array, Array | None]:
-    """Add numbers other than 0 to the cells of some pairs of nodes, in new arrays.
+    """Return a copy of a matrix with ``changes`` added: non-zero deltas by (source, target).
 
     The arguments and the result are the fields of an ``AdjacencyMatrix``, with None for counts
     that are all 1. No row or column of either is empty.
@@ -38,7 +38,8 @@ def patched(
         columns = _shifted(np.arange(len(old_targets), dtype=columns.dtype), gaps, 1).take(columns)
     rows, wanted = sources.searchsorted(pairs[:, 0]), targets.searchsorted(pairs[:, 1])
     lows, highs = starts[rows], starts[rows + 1]
-    wanted = wanted.astype(columns.dtype)  # or else each search would convert its row
+    # With another dtype, each search would convert its whole row.
+    wanted = wanted.astype(columns.dtype)
     found = zip(lows.tolist(), highs.tolist(), wanted, strict=True)
     places = np.array([low + columns[low:high].searchsorted(at) for low, high, at in found])
     is_new = (places == highs) | (columns.take(places, mode="clip") != wanted)
@@ -81,7 +82,7 @@ def _with_nodes(nodes: IntArray, more: IntArray) -> tuple[IntArray, IntArray]:
 
 
 def _shifted(numbers: Array, firsts: IntArray, steps: IntArray | int) -> Array:
-    """Add each step to all numbers from its first on, in place. ``firsts`` ascend."""
+    """Add ``steps[i]`` to ``numbers[firsts[i]:]`` for each i, in place. ``firsts`` ascend."""
     shifts = np.broadcast_to(steps, len(firsts)).cumsum().astype(numbers.dtype)
     numbers[firsts[0] :] += shifts.repeat(np.diff(firsts, append=len(numbers)))
     return numbers

@@ -48,12 +48,12 @@ _COUNTS = struct.Struct("<II")
 _LENGTH = struct.Struct("<I")
 
 T = TypeVar("T")
-# Work that may be paused after each step, and its result.
+# A generator that yields wherever its work may be paused, and returns the result.
 Steps = Generator[None, None, T]
 
 
 class Sink(Protocol):
-    """Takes the blocks of a root."""
+    """The destination to which the blocks of a root are written."""
 
     def keep(self, name: bytes) -> bool:
         """Count a block as used by the root. Returns False if it must be ``put``."""
@@ -63,11 +63,11 @@ class Sink(Protocol):
 
 
 class MendingSink(ABC):
-    """A sink whose stored blocks may be damaged, so that it has a use for their bytes."""
+    """A sink that can repair its damaged blocks when the same blocks are written again."""
 
     @abstractmethod
     def offer(self, name: bytes, data: bytes) -> None:
-        """Replace a block that is kept, if the stored one is damaged."""
+        """Replace the stored block ``name`` with ``data`` if the stored copy is damaged."""
 
 
 class Extent(Protocol):
@@ -78,7 +78,7 @@ class Extent(Protocol):
 
     @property
     def moved(self) -> bool:
-        """Whether the block has another place by now, so that this one should be given up."""
+        """Whether the block has moved, so that this extent should be released."""
 
 
 class PeekableExtent(ABC):
@@ -92,14 +92,14 @@ class PeekableExtent(ABC):
 
 
 class BlockSource(Protocol):
-    """Has the blocks of roots."""
+    """Locates stored blocks by name."""
 
     def find(self, name: bytes) -> Extent | None:
         """The place of a block, or None if it is missing. Does not read the block."""
 
 
 class Store(Sink, BlockSource, Protocol):
-    """A sink from which each block can be read at once."""
+    """A sink whose blocks can be read back as soon as they are written."""
 
 
 def block_name(data: bytes | memoryview) -> bytes:
@@ -150,7 +150,7 @@ class Block:
         return extent is not None
 
     def read(self) -> memoryview:
-        """The bytes of a block that has a place. Raises ``CorruptionError``."""
+        """Read the block, which must have been located. Raises ``CorruptionError``."""
         assert self.extent is not None
         return self.extent.read()
 
@@ -169,7 +169,7 @@ class Block:
 
 
 def put_readable(store: Store, data: bytes) -> Block:
-    """Give a block to a store, and return it with its place."""
+    """Write a block to ``store``, and return it located and ready to read."""
     name = put(store, data)
     return Block(name, _found(store, name))
 
@@ -178,7 +178,7 @@ class Shared(WeakValueDictionary[Hashable, Any]):
     """A weak cache of the parts of opened roots, keyed by their contents."""
 
     def part(self, key: Hashable, make: Callable[[], T]) -> T:
-        """The object that an opened root has under ``key``, or else a new one."""
+        """Return the object cached under ``key``, creating it with ``make`` if there is none."""
         known: T | None = self.get(key)
         if known is None:
             known = self[key] = make()
@@ -258,7 +258,7 @@ class DirectoryReader:
         return self.leaves.popleft()
 
     def block(self, name: bytes) -> Block:
-        """A leaf, which is found but not read."""
+        """Locate the leaf block ``name`` without reading it."""
         return self.shared.part(name, lambda: Block(name, _found(self.source, name)))
 
     def next_block(self) -> Block:
@@ -286,7 +286,9 @@ class DirectoryReader:
 
 
 def blocks_of(top: bytes, source: BlockSource, seen: set[bytes] | None = None) -> Iterator[bytes]:
-    """Yield the name of each block of a stored root once, and a directory's before it is read.
+    """Yield the name of each block of a stored root once.
+
+    The name of a directory is yielded before the directory is read.
 
     Args:
         seen: names to leave out, with all that they list. What is yielded is added to it.

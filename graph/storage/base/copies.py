@@ -27,12 +27,16 @@ class Copies:
         self.bytes_max = bytes_max
         self._size_bytes = 0
         self._sizes: dict[weakref.ref[Copy], int] = {}  # the oldest first
-        # The garbage collector reports these at any moment, also while the lock is held.
+        # References to freed owners. The garbage collector appends to this list at any moment, even
+        # while the lock is held.
         self._ended: list[weakref.ref[Copy]] = []
         self._lock = threading.Lock()
 
     def has_room(self, size_bytes: int, passing_bytes: int = 0) -> bool:
-        """Whether a copy of this size is worth making, which takes ``passing_bytes`` more."""
+        """Whether a copy of ``size_bytes`` fits the cache and the spare memory.
+
+        ``passing_bytes`` is the additional, temporary memory needed to build the copy.
+        """
         return size_bytes <= self.bytes_max and SPARE_MEMORY.has_room(size_bytes + passing_bytes)
 
     def add(self, owner: Copy, size_bytes: int) -> None:
@@ -73,5 +77,5 @@ class Copies:
                 owner.drop()
 
 
-# A server sets the limit by its own limit on memory.
+# A server replaces this default with a limit derived from its own memory limit.
 COPIES = Copies(2**30)

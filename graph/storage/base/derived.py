@@ -1,4 +1,4 @@
-"""Results that depend on one immutable object alone, and are kept for as long as that lives."""
+"""Caches results computed from an immutable object for as long as that object lives."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ V = TypeVar("V")
 
 
 def derived(function: Callable[[K], V]) -> Callable[[K], V]:
-    """Cache a function by its only argument, to which its result must not refer."""
+    """Memoize a one-argument function in a weak-key cache.
+
+    The result must not refer to the argument, or the entry would never be freed.
+    """
     results: WeakKeyDictionary[K, V] = WeakKeyDictionary()
 
     @wraps(function)

@@ -35,7 +35,7 @@ def distinct(ids: npt.NDArray[Integers]) -> npt.NDArray[Integers]:
 
 
 def numbered(ids: IntArray) -> tuple[IntArray, IntArray]:
-    """The distinct ids in ascending order, and a new array with the place of each id among them."""
+    """Return the sorted distinct ids, and a new array with each id's index among them."""
     if len(ids) < 2 or bool((ids[1:] > ids[:-1]).all()):
         return ids, np.arange(len(ids))
     low = int(ids.min())
@@ -77,7 +77,7 @@ def last_places(ids: IntArray, wanted: IntArray) -> IntArray:
         ordered = wanted[order]
         near = np.minimum(np.searchsorted(ordered, ids), len(wanted) - 1)
         hits = np.flatnonzero(ordered[near] == ids)
-        found[order[near[hits]]] = hits  # the last of several stays
+        found[order[near[hits]]] = hits  # if an id repeats, its last position wins
     return found
 
 

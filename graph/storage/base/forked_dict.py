@@ -20,7 +20,10 @@ COPIED_MAX = 128
 
 
 def forked(mapping: MutableMapping[K, V]) -> MutableMapping[K, V]:
-    """A copy of ``mapping`` to write to. Only a ``Layered`` original may still be changed."""
+    """Return a writable copy of ``mapping``.
+
+    The original must not be changed afterwards, unless it is a ``Layered``.
+    """
     if type(mapping) is dict:
         return mapping.copy() if len(mapping) <= COPIED_MAX else Layered(mapping, {}, len(mapping))
     assert isinstance(mapping, Layered)

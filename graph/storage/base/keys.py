@@ -142,9 +142,10 @@ def property_value(value: Any, nested: bool = False) -> Any:
 
 
 def utf8_bytes(text: str) -> int:
-    """The size of a text that is to be stored. Raises ``CypherArgumentError`` if it is no Unicode.
+    """Return the UTF-8 size of a text. Raises ``CypherArgumentError`` for a lone surrogate.
 
-    Bolt cannot send half of a surrogate pair, so no client could read it. Stored data may have one.
+    Bolt cannot send a lone surrogate, so no client could read the text. Data that is already stored
+    may still contain one.
     """
     try:
         return len(text.encode())
@@ -165,7 +166,7 @@ def is_nested(value: Any) -> bool:
 
 
 class _NestedCopy:
-    """Validates and copies one nested value. Maps get their keys in order, as their bytes have."""
+    """Validates and copies one nested value. Map keys are sorted, as in the encoded form."""
 
     __slots__ = ("members", "size_bytes")
 
@@ -201,7 +202,7 @@ def _property_list(values: Sequence[Any]) -> Sequence[Any]:
     if len(values) > LIST_LENGTH_MAX:
         raise _too_large(f"a list of {len(values)} elements")
     classes = set(map(type, values))
-    if classes == _FLOATS:  # an embedding
+    if classes == _FLOATS:  # a fast path for embeddings
         return values
     for element in values:
         if element is None:

@@ -17,9 +17,11 @@ __all__ = ["SLICE_KEYS", "Layers"]
 K = TypeVar("K", bound=Hashable)
 V = TypeVar("V")
 
-# Two thirds of 2^20: where a dictionary would grow beyond a million slots, which takes some 15 ms.
+# Two thirds of 2^20. With more keys, a dictionary would be resized beyond a million slots, which
+# takes about 15 ms.
 LAYER_KEYS_MAX = 699_050
-# A small request passes through some ten threads, and each of them may have to wait for a slice.
+# The batch size of bulk operations. It is small because a request passes through about ten threads,
+# and each of them may have to wait for one batch to release the interpreter lock.
 SLICE_KEYS = 16_384
 
 
@@ -33,7 +35,7 @@ class Layers(Generic[K, V]):
 
     def __init__(self) -> None:
         self._layers: tuple[dict[K, V], ...] = ({},)  # the newest first
-        self._older = 0  # keys in all but the newest
+        self._older = 0  # the number of keys in all layers but the newest
 
     def __len__(self) -> int:
         return self._older + len(self._layers[0])

@@ -1,8 +1,9 @@
 """The names of labels, relationship types and property keys as small integers.
 
-A name gets the next number when a write set first uses it and keeps it for ever, so the numbers
-are the same on every server. A ``Names`` is immutable: a new name makes a new object, and roots
-that share the old one are not disturbed. Of many names, the new object copies only the latest.
+A name gets the next number when a write set first uses it and keeps it for ever, so the numbers are
+the same on every server. A ``Names`` is immutable: a new name makes a new object, and roots that
+share the old one are not disturbed. If there are many names, the new object shares the older ones
+and copies only the latest.
 """
 
 from __future__ import annotations
@@ -17,7 +18,8 @@ from rayft.graph.storage.base.forked_dict import COPIED_MAX, Layered, forked
 
 __all__ = ["Names", "similar_names"]
 
-# At most one edit in three characters, where a swap of two neighbours is one edit.
+# A name is similar if it needs at most one edit per three characters. Swapping two adjacent
+# characters counts as one edit.
 _DISTANCE_MAX = 0.34
 _SIMILAR_MAX = 3
 
@@ -39,7 +41,7 @@ def similar_names(unknown: str, known: Iterable[str]) -> list[str]:
 
 
 class _Appended(Sequence[str]):
-    """The names of a shared tuple, and a few more."""
+    """A sequence of names: a tuple shared between catalogs, followed by a few newer names."""
 
     __slots__ = ("latest", "shared")
 

@@ -41,7 +41,7 @@ _STRUCTURE_BYTES = 400
 
 
 def joined_path(keys: Iterable[str]) -> str:
-    """The name that an index has for a path. None of the keys may be a path itself."""
+    """Join keys into the string by which an index names a path. No key may be a path itself."""
     return _SEPARATOR.join(keys)
 
 

@@ -1,8 +1,8 @@
-"""The chunks or groups of a large piece by their numbers, in pages that its forks share.
+"""A copy-on-write map from numbers to the *parts* (chunks or groups) of a large structure.
 
-The first write to a piece in each epoch copies its dictionary of parts. That would make a small
-write cost more the larger the graph is. So a large dictionary becomes a ``PartMap`` when it is
-forked, of which a write copies only the list of pages and one page.
+After a fork, the first write to a column, bitmap or adjacency copies its dictionary of parts. That
+would make a small write cost more the larger the graph is. So a large dictionary becomes a
+``PartMap`` when it is forked, of which a write copies only the list of pages and one page.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class PartMap(MutableMapping[int, T]):
 
     def __init__(self, pages: dict[int, dict[int, T]], count: int) -> None:
         self._pages, self._count = pages, count
-        self._own: set[int] = set()  # the pages that no fork has
+        self._own: set[int] = set()  # the pages that are not shared with any fork
 
     def fork(self) -> PartMap[T]:
         self._own = set()

@@ -58,7 +58,9 @@ _BY_KIND = {
 
 
 def joined_types(names: Iterable[str], *, with_vectors: bool = False) -> str:
-    """The canonical text of a union of property types. Only element types may have vectors.
+    """Return the canonical text of a union of property types.
+
+    Vector types need ``with_vectors``, because only the element types of a graph type allow them.
 
     Raises:
         SchemaError: one of them is no type of a property, or there is none.
@@ -76,7 +78,7 @@ def joined_types(names: Iterable[str], *, with_vectors: bool = False) -> str:
 
 
 def type_of(value: Any) -> str:
-    """The type of a stored value; of a list of lists or of several types, the list of ANY."""
+    """Return the type name of a stored value. Nested and mixed lists give ``ANY_LIST``."""
     name = _BY_CLASS.get(type(value))
     if name is not None:
         return name
@@ -108,7 +110,7 @@ def shown_value(value: Any) -> str:
 
 
 def first_of_other_type(types: str, values: Vector) -> int | None:
-    """The first row with a value of none of these types, if there is one; null fits all."""
+    """Return the first row whose value has none of ``types``, or None. Null fits every type."""
     allowed = frozenset(types.split(" | "))
     name = _BY_KIND.get(values.kind)
     if name is not None:

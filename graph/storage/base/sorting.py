@@ -30,7 +30,10 @@ _SAMPLES = 32
 
 
 def sorted_in_pieces(items: Sequence[Item], key: Key = None) -> list[Item]:
-    """Sort as ``sorted`` does, but let other threads run. Keys: as for ``ranks_in_pieces``."""
+    """Sort like ``sorted``, but let other threads run.
+
+    The keys must be hashable and totally ordered.
+    """
     if len(items) <= _RUN_ITEMS:
         return sorted(items, key=key)  # type: ignore[type-var, arg-type]
     order = np.argsort(ranks_in_pieces(items, key), kind="stable")
@@ -68,7 +71,7 @@ def _ranked(keys: Sequence[Any]) -> tuple[list[Any], IntArray]:
 
 
 def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
-    """For the keys of each run, their ranks among those of all runs."""
+    """Return, for each run, the ranks of its keys among the distinct keys of all runs."""
     samples = [key for run in runs for key in run[:: _RUN_ITEMS // _SAMPLES]]
     cuts = sorted_in_pieces(samples)[_SAMPLES::_SAMPLES]
     ranks = [np.empty(len(run), np.int64) for run in runs]

@@ -1,12 +1,12 @@
-"""Whether the process can spare memory for a copy that the contents of a graph do not need.
+"""Tells whether the process has memory to spare for optional copies of graph data.
 
-A flat form takes as much as the chunks that it is made of, and any reader may build one. To merge
-or compact what is stored in blocks brings it into the heap. Memory belongs to the process, not to a
-root or a statement. So the program that has a limit sets one function for all graphs; without one
-there is always room.
+Any reader may build a flat copy, which is as large as the chunks that it is made of. Merging or
+compacting stored blocks also loads them into memory. Memory belongs to the process, not to a root
+or a statement. So a program with a memory limit sets one ``has_room`` function for all graphs. By
+default there is always room.
 
-An index that stays in memory is filled when its graph is opened. By then other graphs may have
-taken its room, so filling asks, too.
+An in-memory index is filled when its graph is opened. Other graphs may have used up the memory by
+then, so ``may_fill_index`` is checked as well.
 """
 
 from __future__ import annotations

@@ -148,7 +148,7 @@ def write_value(out: bytearray, value: Any) -> None:
         out.append(_NULL)
     elif kind is list or kind is tuple:
         _write_list(out, value)
-    elif kind is array:  # of floats: see ``columns.py``
+    elif kind is array:  # a packed list of floats (see ``cells/heap.py``)
         out += _TAG_U32.pack(_FLOATS, len(value))
         out += np.array(value, dtype="<f8").tobytes()
     elif isinstance(value, (bytes, bytearray)):
@@ -173,7 +173,7 @@ def _write_list(out: bytearray, values: list[Any] | tuple[Any, ...]) -> None:
 def write_float_lists(out: bytearray, lists: FloatLists) -> None:
     """Append the bytes that ``write_value`` would give for each row of a column."""
     records = np.empty(len(lists.matrix), _float_list_record(lists.width))
-    with np.errstate(invalid="ignore"):  # a signalling NaN
+    with np.errstate(invalid="ignore"):  # converting a signalling NaN would warn
         records["tag"], records["count"], records["floats"] = _FLOATS, lists.width, lists.matrix
     done = 0
     for nulls_before, row in enumerate(np.flatnonzero(lists.null_mask()).tolist()):
@@ -184,7 +184,10 @@ def write_float_lists(out: bytearray, lists: FloatLists) -> None:
 
 
 def read_float_lists(data: bytes, start: int, rows: int) -> tuple[FloatLists, int] | None:
-    """The inverse of ``write_float_lists``, with the position of the end; None for other values."""
+    """Decode the output of ``write_float_lists``, and return it with its end position.
+
+    Returns None if the bytes hold any other values.
+    """
     head, width, end = b"", 0, start
     present, nulls = np.ones(rows, np.bool_), []
     for row in range(rows):

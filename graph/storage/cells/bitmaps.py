@@ -28,7 +28,7 @@ __all__ = ["Bitmap"]
 _LAYOUT: Layout = ((np.bool_, False),)
 
 
-# Chunks that a sample is taken from.
+# The maximum number of chunks from which ``spread`` samples.
 _SPREAD_CHUNKS = 16
 
 
@@ -117,7 +117,10 @@ class Bitmap(Chunked):
         return scan_chunks(self, start, limit)
 
     def spread(self, limit: int) -> IntArray:
-        """Sample members from across the set. Returns all, or more than half of ``limit``."""
+        """Sample members evenly from across the set.
+
+        Returns all members, or a sample whose size is more than half of ``limit``.
+        """
         order = self.order()
         chosen = order[:: -(-len(order) // _SPREAD_CHUNKS)] if order else []
         found: list[IntArray | range] = []
@@ -127,7 +130,8 @@ class Bitmap(Chunked):
             found.append(every if chunk.common_cell() else chunk.arrays[0].nonzero()[0] + first)
         starts = [0, *accumulate(map(len, found))]
         step = -(-starts.pop() // limit) or 1
-        while step > 5 and gcd(step, 30) > 1:  # values often repeat with a round period
+        # Avoid multiples of 2, 3 and 5: data often repeats with such a period.
+        while step > 5 and gcd(step, 30) > 1:
             step += 1
         picked = [slots[-at % step :: step] for slots, at in zip(found, starts, strict=True)]
         return self.packing.ids(_joined(picked))
@@ -166,7 +170,7 @@ def _scan_slots(
         if not count:
             continue
         if total + count > limit and 4 * total > 3 * limit >= 3 * CHUNK_IDS:
-            return _joined(found), first  # so that no chunk is read for two pages
+            return _joined(found), first  # end the page early, so that no chunk is read twice
         if count < CHUNK_IDS - low:
             found.append(np.flatnonzero(bits) + first)
         elif found and type(found[-1]) is range and found[-1].stop == first:

@@ -1,4 +1,4 @@
-"""Lays the chunks of a piece end to end, however far apart their numbers are."""
+"""Maps chunk numbers, however far apart, to consecutive rows of a lookup table."""
 
 from __future__ import annotations
 
@@ -15,16 +15,17 @@ CHUNK_BITS = 12
 CHUNK_IDS = 1 << CHUNK_BITS
 CHUNK_MASK = CHUNK_IDS - 1
 
-# A range may have this many holes in addition to those that ``sparseness_max`` allows.
+# The number of missing chunks that a range may have beyond what ``sparseness_max`` allows.
 _SPARE_CHUNKS = 64
 
 
 class ChunkIndex:
-    """Gives each of some chunks, whose ``numbers`` ascend, a row from 1 to ``count``.
+    """Assigns each of the ascending chunk ``numbers`` a row from 1 to ``count``.
 
-    If their range has at most ``sparseness_max`` numbers for each chunk, the holes get rows too,
-    and a lookup is a subtraction. A table has one more row at each end, for all other chunks.
-    Results may lie beyond those, so a table must be read with ``mode="clip"``.
+    If the range of the numbers is at most ``sparseness_max`` times their count, the missing chunks
+    get rows too, and a lookup is a subtraction. A table that is indexed by these rows has an extra
+    row at each end, which stands for all other chunks. A computed row may lie outside the table, so
+    read the table with ``mode="clip"``.
     """
 
     __slots__ = ("_first", "_numbering", "_rows", "count")
@@ -44,14 +45,14 @@ class ChunkIndex:
         return self._numbering is None
 
     def row(self, number: int) -> int:
-        """The row of one chunk, which is already clipped."""
+        """Return the row of one chunk, clipped to the bounds of the table."""
         if self._numbering is not None:
             return self._rows.get(number, 0)
         row = number - self._first + 1
         return 0 if row < 0 else row if row <= self.count else self.count + 1
 
     def rows(self, numbers: IntArray) -> IntArray:
-        """The rows of chunks. ``numbers`` is overwritten with them."""
+        """Replace the chunk ``numbers`` by their rows in place, and return the array."""
         if self._numbering is None:
             numbers -= self._first - 1
         else:
@@ -59,7 +60,7 @@ class ChunkIndex:
         return numbers
 
     def position(self, slot: int) -> int:
-        """The position of a cell in an array of all rows, with one more cell at each end."""
+        """Return a slot's index in the concatenated chunks, padded by one cell at each end."""
         return (self.row(slot >> CHUNK_BITS) - 1 << CHUNK_BITS) + (slot & CHUNK_MASK) + 1
 
     def positions(self, slots: IntArray) -> IntArray:

@@ -80,13 +80,15 @@ __all__ = [
     "zeros_with_holes",
 ]
 
-# A flat form may be this much larger than the chunks that exist (holes), plus some.
+# A flat array also covers the gaps between chunks while it spans at most ``_FLAT_SPARSENESS_MAX``
+# times the chunks that exist, plus a fixed allowance.
 _FLAT_SPARSENESS_MAX = 8
 _FLAT_SPARE_CHUNKS = 64
 _DENSE_PART = 0.8
-# The edits of a chunk are copied by its first write in each epoch.
+# The maximum number of edits per chunk. The first write to a chunk after each fork copies them.
 _EDITS_MAX = 48
-# A patch becomes the edits of its chunk, and must leave room for more.
+# The maximum number of cells in a stored patch. A loaded patch becomes the edits of its chunk, so
+# this must stay below ``_EDITS_MAX`` to leave room for new edits.
 PATCH_CELLS_MAX = 32
 # The maximum number of ids to handle one by one. No deadline is checked during that loop.
 _SCATTERED_MAX = 2_048
@@ -118,9 +120,9 @@ class Piece(NamedTuple):
 
 
 class StoredChunk(NamedTuple):
-    """A chunk as a block of its arrays, and the encoded cells in which it differs from that.
+    """A stored chunk: the block ``base`` with its arrays, and a ``patch`` of changed cells.
 
-    ``heap`` names the heap of an opened column, on which the meaning of its cells depends.
+    For a column opened from blocks, ``heap`` identifies the heap to which the cells refer.
     """
 
     base: Block
@@ -149,8 +151,8 @@ def pieces(ids: IntArray) -> list[Piece]:
 def sorted_by_chunk(ids: IntArray) -> tuple[IntArray | None, list[int], list[int]]:
     """Sort ``ids`` (not empty) by chunk, keeping their order within each.
 
-    Returns their rows in that order, or None if they have it; the numbers of the chunks; and the
-    positions at which each chunk begins and the last one ends.
+    Returns the sorting permutation (None if ``ids`` is sorted by chunk already), the chunk numbers,
+    and the start position of each chunk followed by the end of the last one.
     """
     numbers = ids >> CHUNK_BITS
     changes = numbers[1:] != numbers[:-1]
@@ -200,7 +202,9 @@ def _slice_at(start: int, length: int) -> slice:
 
 
 def zeros_with_holes(length: int, dtype: Any, filled_part: float) -> npt.NDArray[Any]:
-    """Allocate zeros. If the ``filled_part`` to be written is small, the rest takes no memory.
+    """Allocate a zeroed array, of which the fraction ``filled_part`` will be written.
+
+    If that fraction is small, the array is mapped so that unwritten pages take no memory.
 
     Ids are never reused, so a graph whose contents are replaced again and again is mostly holes.
     """
@@ -211,9 +215,10 @@ def zeros_with_holes(length: int, dtype: Any, filled_part: float) -> npt.NDArray
 
 
 def worth_reading(unread: int, total: int) -> bool:
-    """Whether a page table should read the ``unread`` ones of ``total`` stored chunks or groups.
+    """Whether to load the ``unread`` of ``total`` stored chunks when building a page table.
 
-    It should once at least half have been read. This avoids loading a large, partly used graph.
+    They are loaded once at least half of all chunks have been read. This avoids loading a large
+    graph of which only a part is used.
     """
     return 2 * unread <= total
 
@@ -229,16 +234,16 @@ _ALL_FIELDS = slice(None)
 class CellChunk:
     """The cells of 4,096 ids, and the epoch that may write them in place.
 
-    ``digest``, ``codes`` and ``counts`` are kept by ``digest.py``, ``value_codes.py`` and
-    ``procedures/chunk_counts.py`` for as long as nobody writes: None means not known. So is
-    ``common``, by ``common_cell``.
+    ``digest``, ``codes``, ``counts`` and ``common`` are caches that a write resets to None. They
+    are filled by ``digest.py``, ``value_codes.py``, ``procedures/chunk_counts.py`` and
+    ``common_cell``, respectively.
 
     A reader of one id takes its cells from ``edits``, by offset, or else from ``views``, which are
     memoryviews of the arrays. It must look in this order, since another reader may merge the two.
     Before that it must ``load`` a chunk of which ``is_read`` is false.
 
-    ``stored`` says how this chunk was stored, and ``origin`` the same of this chunk or an ancestor.
-    ``extent`` is where the arrays lie, if they are not in the heap.
+    ``stored`` is the stored form of this chunk. ``origin`` is the stored form of this chunk or of
+    one that it was copied from. ``extent`` locates the arrays if they are views of a block.
     """
 
     __slots__ = (
@@ -311,7 +316,8 @@ class CellChunk:
             arrays = self.copied_arrays()
             views = tuple([array.data for array in arrays])
             _enter(edits, views)
-            if self.extent is not None and len(arrays) > 1:  # only bitmaps are small enough to keep
+            # A stored chunk caches the patched copy only if it is a bitmap, which is small.
+            if self.extent is not None and len(arrays) > 1:
                 return arrays
             self._arrays, self.views, self.extent = arrays, views, None
             self.edits = _NO_EDITS
@@ -328,7 +334,10 @@ class CellChunk:
         return first
 
     def common_cell(self) -> int:
-        """The first-field value that all ids share, or 0 if they differ. It saves scans a pass."""
+        """Return the value that all ids share in the first field, or 0 if they differ.
+
+        The result is cached, which saves later scans a pass over the chunk.
+        """
         if self.common is None:
             cells = self.first_array
             is_common = cells.tobytes() == cells[:1].tobytes() * CHUNK_IDS
@@ -342,7 +351,10 @@ class CellChunk:
         return self.edits, self._arrays
 
     def with_arrays(self, arrays: Arrays) -> CellChunk:
-        """An equal chunk that no epoch owns. ``arrays`` equal this one's with the edits applied."""
+        """Return an equal chunk that uses ``arrays`` and that no epoch owns.
+
+        ``arrays`` must hold this chunk's cells with its edits applied.
+        """
         twin = CellChunk(None, arrays, self.digest, self.codes)
         twin.counts, twin.origin, twin.stored = self.counts, self.origin, self.stored
         return twin
@@ -375,7 +387,7 @@ _loading = threading.Lock()
 
 
 class _Zeros:
-    """The extent of the base that is not stored."""
+    """The extent of the all-zero base block, which is never actually stored."""
 
     moved = False
     _data = np.zeros(3 * CHUNK_IDS, dtype=np.int64).view(np.uint8).data.toreadonly()
@@ -401,7 +413,7 @@ def encoded_patch(offsets: IntArray, cells: Arrays, layout: Layout) -> bytes:
 
 
 def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
-    """Views of the arrays in the bytes of a base."""
+    """Return views of a chunk's arrays within ``data``, the bytes of the block ``base``."""
     size = CHUNK_IDS * (patch_dtype(layout).itemsize - 2)
     if len(data) != size and base is not ZEROS:
         raise base.malformed()
@@ -413,7 +425,10 @@ def _arrays_of(base: Block, data: memoryview, layout: Layout) -> Arrays:
 
 
 def base_chunk(base: Block, layout: Layout) -> CellChunk:
-    """The cells of a base that has a place. All chunks on that base borrow the same arrays."""
+    """Return the unpatched chunk in the block ``base``, which must have been located.
+
+    The result is cached, so all chunks that patch this block share the same arrays.
+    """
     extent, plain = base.extent, base.parsed
     if plain is None or plain.extent is not extent or len(plain.views) != len(layout):
         assert extent is not None
@@ -459,8 +474,8 @@ class _Flat:
         self.arrays = arrays
         self.pages = pages
         self.index = index
-        self.chunks = chunks  # the chunks from which the flat form was built
-        self.dirty = dirty  # by the rows of ``index``
+        self.chunks = chunks  # the number of chunks when the flat form was built
+        self.dirty = dirty  # for each row of ``index``: whether to read the chunk itself instead
         self.dirty_any = dirty_any
 
     def copy(self) -> _Flat:
@@ -503,7 +518,7 @@ class Chunked:
         self._order: list[int] | None = None
 
     def _share(self, other: Chunked) -> None:
-        """Become a shallow copy of ``other``; this array's epoch is not the other's."""
+        """Become a shallow copy of ``other``, which must have a different epoch."""
         self.chunks = forked_parts(other.chunks)
         flat = other._flat
         self._flat = None if flat is None else flat.copy()
@@ -520,7 +535,7 @@ class Chunked:
         return order
 
     def __contains__(self, owner: int) -> bool:
-        """Whether an id has cells here. Its first cell is returned, which is zero if not."""
+        """Whether an id has cells here. Returns its first cell, which is zero for an absent id."""
         if owner < self.packing.stop:
             owner = self.packing.slot(owner)
         chunk = self.chunks.get(owner >> CHUNK_BITS)

@@ -68,7 +68,8 @@ class Column(Chunked, TaggedCells):
         Chunked.__init__(self, epoch, _LAYOUT)
         TaggedCells.__init__(self)
         self._codes: ValueCodes | None = None
-        self._elsewhere: Callable[[int], Any] | None = None  # see ``reader``
+        # The fallback for missing chunks, set by ``reader``.
+        self._elsewhere: Callable[[int], Any] | None = None
 
     def copy(self, epoch: Epoch) -> Column:
         twin = Column.__new__(Column)
@@ -102,19 +103,19 @@ class Column(Chunked, TaggedCells):
         return self.value_of(tag, cells[offset]) if tag else None
 
     def reader(self, elsewhere: Callable[[int], Any]) -> Callable[[int], Any]:
-        """``value``, but it asks ``elsewhere`` for the ids of the chunks that this column lacks."""
+        """Return a function like ``value`` that falls back to ``elsewhere`` for missing chunks."""
         view = Column.__new__(Column)
         view.chunks, view.heap, view._elsewhere = self.chunks, self.heap, elsewhere
         return view.value
 
     def vector(self, ids: IntArray) -> Vector:
-        """The values of ``ids`` in the tightest kind that the column's contents allow."""
+        """Return the values of ``ids`` as a vector of the most specific kind possible."""
         if len(ids) == 1:
             return self._vector_of_one(ids.item(0))
         present = [tag for tag in range(1, TAGS) if self.counts[tag]]
         if len(present) != 1 or present[0] == BOOLEAN or len(ids) < _UNTAGGED_ROWS_MIN:
             return self.vector_of(*(self.span(ids) or self.gather(ids)))
-        # The cell of a null is 0, so only the tags of such cells have to be read.
+        # A null always has the cell 0, so tags need to be read only where the cell is 0.
         (cells,) = self.span(ids, _CELLS) or self.gather(ids, _CELLS)
         valid = cells != 0
         if present[0] < STRING and not valid.all():
@@ -169,7 +170,7 @@ class Column(Chunked, TaggedCells):
         return found
 
     def matrix(self, ids: IntArray, checksums: IntArray | None = None) -> Array | None:
-        """The packed lists of ``ids`` as a matrix; None if ``stored`` must read them singly."""
+        """Return the float lists of ``ids`` as a matrix; None if the caller must use ``stored``."""
         tags, cells = self.gather(ids)
         return heap_matrix(self.heap, cells, checksums) if (tags == OBJECT).all() else None
 

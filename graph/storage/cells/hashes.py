@@ -4,8 +4,8 @@ An entry has the CRC-32 of a string in its upper half, and the string's number i
 has the entries of a range of numbers, in blocks of 65,536. A string that is found by its hash is
 compared with the one that is asked for.
 
-Strings that no run covers are in dictionaries: the last few of the pages, and those added since.
-So a heap with few strings has no run at all.
+Strings that no run covers are looked up in dictionaries. These are the last few strings in the
+stored pages, and all strings added since. So a heap with few strings has no run at all.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def _hash(text: str) -> int:
 
 
 def _hashes(texts: Sequence[str]) -> Entries:
-    """The least entry that each of the strings can have."""
+    """Return each string's hash in the upper 32 bits, which is a lower bound of its entry."""
     try:
         hashes = np.fromiter(map(zlib.crc32, map(str.encode, texts)), np.uint64, len(texts))
     except UnicodeEncodeError:
@@ -46,7 +46,7 @@ def _hashes(texts: Sequence[str]) -> Entries:
 
 
 def entries_of(values: list[Any], first: int) -> Entries:
-    """The entries, not sorted, of the strings among values that are numbered from ``first`` on."""
+    """Return unsorted hash entries for the strings in ``values``, numbered from ``first`` on."""
     assert first + len(values) <= _NUMBER_MASK
     numbers = np.arange(first, first + len(values), dtype=np.uint64)
     if set(map(type, values)) != {str}:
@@ -166,7 +166,10 @@ class StoredCodes:
         return found
 
     def _find_many(self, texts: Sequence[str]) -> list[tuple[int, int | None]]:
-        """Return (row, number) for each string whose hash is in a run; None if it is absent."""
+        """Return (row, heap number) for each string whose hash occurs in a run.
+
+        The number is None if the hash belongs only to other strings.
+        """
         least = _hashes(texts)
         order = np.argsort(least)
         least = least[order]

@@ -38,14 +38,14 @@ __all__ = ["Heap", "HeapBlocks", "ObjectArray", "value_bytes"]
 
 # The overhead of a value in a heap, in bytes: its object and its dictionary entry.
 _ENTRY_BYTES = 150
-# A batch of rows with smaller values than this takes at most 64 MiB.
+# Values above this size count as large. A batch of rows with smaller values takes at most 64 MiB.
 _LARGE_BYTES = 8 * 1024
-# The numbers of a matrix are packed in slices that fit into the processor's cache.
+# The number of floats to pack at a time, so that each slice of a matrix fits the CPU cache.
 _PACKED_AT_ONCE = 65_536
 # The interpreter lock is given up between slices of this many objects when a heap grows.
 _COPY_SLICE = 65_536
-# ``adopt`` reinserts up to this number of later values, which takes about 50 ms for strings. It
-# may reinsert more, up to a quarter of the number that it frees.
+# ``adopt`` must reinsert the values added since the blocks were written. It accepts this many
+# (about 50 ms for strings), or a quarter of the number of values that it frees if that is more.
 _ENTERED_ANEW_MAX = 100_000
 
 ObjectArray = npt.NDArray[Any]
@@ -59,7 +59,7 @@ class HeapBlocks(NamedTuple):
 
     @property
     def count(self) -> int:  # type: ignore[override]
-        """The first number that no page has."""
+        """The first heap number after the stored pages."""
         return self.pages[-1].first + self.pages[-1].count if self.pages else 1
 
     @property
@@ -71,7 +71,8 @@ class HeapBlocks(NamedTuple):
 class Heap:
     """A column's strings and objects by number. It only grows, and number 0 is null.
 
-    ``written`` has the blocks that the heap was last written to; ``adopted``, those that it reads.
+    ``written`` lists the blocks that the heap was last written to. ``adopted`` lists the blocks
+    from which it currently reads.
     """
 
     __slots__ = (
@@ -125,20 +126,20 @@ class Heap:
             return self.count
 
     def parts(self) -> tuple[tuple[ValuePage, ...], int, ObjectArray]:
-        """The pages, the first number that is in none, and the objects from that number on."""
+        """Return the stored pages, the first heap number after them, and the in-memory values."""
         with self._lock:
             return self.adopted.pages, self._first, self._objects
 
     def peek(self, numbers: IntArray) -> ObjectArray:
-        """The values with these numbers, for a reader that will not ask for them again."""
+        """Return the values with these heap numbers, without caching the decoded ones."""
         values = self.values
         return values.peek(numbers) if isinstance(values, StoredValues) else values.take(numbers)
 
     def adopt(self, blocks: HeapBlocks) -> None:
-        """Read the first values from ``blocks``, which have places, and free their objects.
+        """Switch to reading the older values from the located ``blocks``, and free their objects.
 
-        The later values are inserted again, which blocks writes. So where a large write has come
-        since the blocks were written, this is left to the next checkpoint.
+        Values added since the blocks were written must be reinserted, which blocks writers. If
+        there are too many of them, nothing is done until the next checkpoint.
         """
         with self._lock:
             first = blocks.count
@@ -293,7 +294,8 @@ def _packed(numbers: list[float]) -> array[float]:
     wide = array("d", numbers)
     with np.errstate(over="ignore"):
         narrow = np.frombuffer(wide).astype(np.float32)
-    # A slice has no spare room, so it counts with the same size as a row of ``_packed_rows``.
+    # Slicing removes the array's over-allocation, so its size equals that of a ``_packed_rows``
+    # row.
     return array("f", narrow.tobytes())[:] if (narrow == np.frombuffer(wide)).all() else wide
 
 

@@ -1,8 +1,8 @@
 """Reads packed lists of floats from a heap into one matrix, without an object for each list.
 
-The first use of a page hashes all its bytes. A vector search needs one list from each of many
-pages, so it brings the checksums of those lists, and only they are read. After any mismatch, the
-page is verified as usual.
+Normally the first read of a page verifies the hash of all its bytes. A vector search needs one list
+from each of many pages. So it supplies a checksum for each list, and only those lists are read and
+verified. After any mismatch, the whole page is verified as usual.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def row_checksums(matrix: Array) -> IntArray:
 
 
 def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None) -> Array | None:
-    """The values with some numbers as the rows of a matrix.
+    """Return the values with the heap ``numbers`` as the rows of a matrix.
 
     Returns None unless they, and the other values of their pages, are lists of one type and length.
     """
@@ -65,9 +65,9 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
 def _pieces(
     heap: Heap, numbers: IntArray, checksums: IntArray | None
 ) -> Iterator[tuple[str, Array, IntArray] | None]:
-    """For ascending numbers, yield a type code, rows of bytes, and the places of the wanted rows.
+    """Yield batches of (type code, byte matrix, wanted rows) for the ascending heap ``numbers``.
 
-    None stands for values that are no such rows.
+    Yields None for a batch whose values are not packed lists of one type and length.
     """
     pages, first_object, objects = heap.parts()
     start, stored_count = 0, int(numbers.searchsorted(first_object))

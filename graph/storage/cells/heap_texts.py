@@ -1,4 +1,4 @@
-"""A heap as the dictionary of a ``TextVector``, and tests of its strings on their stored bytes.
+"""Uses a heap as the dictionary of a ``TextVector``, and tests strings without decoding them.
 
 A string contains another one if and only if its UTF-8 contains the other's UTF-8, because no
 character's bytes occur within those of others. So a page of a heap is searched as one array of
@@ -35,7 +35,7 @@ _FIRST_LETTERS: dict[Callable[[str], str], int] = {str.lower: ord("A"), str.uppe
 _LETTERS, _CASE_BIT, _ASCII_MAX = 26, 32, 127
 # The number of strings that can be searched as bytes in the time of decoding and testing one.
 _SEARCHED_PER_DECODED = 32
-# Each byte of the wanted text may take a pass over a page.
+# A longer search text is not matched as bytes, since each of its bytes may cost a pass over a page.
 _TEXT_CHARS_MAX = 64
 # Once at most 1 / _PLACES_PER_CANDIDATE of the positions can still match, only those are checked.
 _PLACES_PER_CANDIDATE = 256
@@ -66,8 +66,10 @@ class HeapTexts(Dictionary):
         return np.fromiter(converted, object, len(texts)).take(places)
 
     def codes_of(self, texts: list[str]) -> IntArray | None:
-        """Return the codes of the ``texts`` in the heap; None if a string may have several
-        codes."""
+        """Return the codes of those ``texts`` that are in the heap.
+
+        Returns None if equal strings may have different codes.
+        """
         found = self.heap.codes.get_many(texts) if self.is_distinct else []
         if not self.is_distinct:  # another thread may have retired the heap meanwhile
             return None
@@ -88,12 +90,15 @@ class TextSearch:
         self._outcomes = np.zeros(dictionary.code_count, dtype=np.uint8)
         self._outcomes[0] = _FALSE
         self._pages: tuple[ValuePage, ...] = ()
-        # For each page: the number after its last, and how many of its strings were asked for, or
-        # -1 once it has been searched.
+        # For each page, ``_ends`` has the heap number after its last value. ``_asked`` counts the
+        # strings requested from the page, and is -1 once the page has been searched.
         self._ends = self._asked = np.zeros(0, dtype=np.int64)
 
     def holds(self, codes: IntArray, check: Callable[[], None]) -> BoolArray:
-        """Whether each of some strings passes; null does not. ``check`` is called for each page."""
+        """Return a mask of the ``codes`` whose strings pass the test.
+
+        Null never passes. ``check`` is called before each page is searched.
+        """
         if (count := self.dictionary.code_count) > len(self._outcomes):
             more = np.zeros(count + count // 8 - len(self._outcomes), dtype=np.uint8)
             self._outcomes = np.concatenate((self._outcomes, more))
@@ -175,7 +180,7 @@ def _occurrences(data: Bytes, wanted: bytes) -> IntArray:
 
 
 def _matching(data: Bytes, positions: IntArray, wanted: list[tuple[int, int]]) -> IntArray:
-    """The positions from which on ``data`` has each of the wanted bytes at its place."""
+    """Keep each position ``p`` where ``data[p + offset] == byte`` for all pairs in ``wanted``."""
     for place, byte in wanted:
         if not len(positions):
             break

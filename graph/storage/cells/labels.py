@@ -18,9 +18,9 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["Labels", "PackedMembers", "SparseMembers"]
 
-# The first labels of a graph always have bitmaps, which take one byte each for a node.
+# This many labels, the first in the catalog, always use bitmaps. Each takes one byte per node.
 _ALWAYS_DENSE = 16
-# Labels that fit into a number, one a bit.
+# The number of labels that fit into an integer bit mask.
 _LABEL_BITS = 62
 
 _NO_MEMBERS = Bitmap(Epoch())  # no root has its epoch, so it is never written to
@@ -41,7 +41,7 @@ class Labels(CellTable[Bitmap]):
         return name >= _ALWAYS_DENSE and super()._is_thin(name)
 
     def __getitem__(self, label: int) -> Bitmap | SparseMembers | PackedMembers:
-        """The nodes of one label, to be read until the table is changed."""
+        """Return a view of a label's nodes, which is valid until the table is changed."""
         bitmap, sparse = self.arrays.get(label, _NO_MEMBERS), self.sparse
         is_sparse = sparse.totals and sparse.total(label)
         members = SparseMembers(bitmap, sparse, label) if is_sparse else bitmap
@@ -58,7 +58,7 @@ class Labels(CellTable[Bitmap]):
         return len(ids) - self.write(label, ids, Vector.constant(True, len(ids)), parts)
 
     def of_one(self, node: int, texts: Sequence[str]) -> tuple[str, ...]:
-        """The labels of one node in the order of the catalog, which has their ``texts``."""
+        """Return one node's labels in catalog order. ``texts`` maps label numbers to names."""
         if node < self.packing.stop:
             node = self.packing.slot(node)
         bitmaps, dense = self.arrays, self.dense_in(node >> CHUNK_BITS)
@@ -91,7 +91,10 @@ class Labels(CellTable[Bitmap]):
     def _sets_of_cells(
         self, ids: IntArray, texts: Sequence[str]
     ) -> tuple[IntArray, list[tuple[str, ...]]]:
-        """Number the sets by their first label, then by that number and the second, and so on."""
+        """Compute ``sets`` for any number of labels, dense or sparse.
+
+        Nodes are grouped by their first label, each group is split by the second label, and so on.
+        """
         rows, labels = self.held(ids)
         labels = labels[np.argsort(rows << 32 | labels)]
         counts = np.bincount(rows, minlength=len(ids))
@@ -109,7 +112,7 @@ class Labels(CellTable[Bitmap]):
 
 
 class PackedMembers:
-    """The reads of a label by id, in a table that has packs."""
+    """A view of a label's nodes that translates between ids and slots (see ``packing.py``)."""
 
     __slots__ = ("_members", "_packing")
 
@@ -134,7 +137,7 @@ class PackedMembers:
 
 
 class SparseMembers:
-    """The reads of a ``Bitmap`` for a label that is sparse in some chunks, or in all."""
+    """A ``Bitmap``-like view of a label that is stored sparsely in some or all chunks."""
 
     __slots__ = ("_bitmap", "_label", "_sparse")
 
@@ -160,7 +163,7 @@ class SparseMembers:
         following = None
         if self._bitmap.count:
             dense, following = self._bitmap.scan(start, limit)
-            if following is not None:  # the bitmap may end a page before the limit
+            if following is not None:  # the bitmap's scan may have stopped short of ``limit``
                 ids = ids[: ids.searchsorted(following)]
             ids = np.sort(np.concatenate([ids, dense]), kind="stable")
         return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else following

@@ -32,14 +32,14 @@ __all__ = ["NO_PACKS", "NO_SLOT", "Pack", "Packing"]
 NO_SLOT = -1
 # Up to this many ids are translated faster without NumPy.
 _FEW_IDS = 16
-# The fixed cost of searching one pack equals that of this many ids.
+# The fixed cost of searching one pack, expressed as a number of id lookups.
 _IDS_PER_PACK = 128
-# The most that the hash table takes for one id.
+# The maximum size of the hash table per id, in bytes.
 _HASHED_BYTES = 48
 
 
 class Pack:
-    """The ``size`` ids that have slots in the chunks from ``first`` to ``last``. They never change.
+    """The immutable, sorted list of the ``size`` ids left in the chunks ``first`` to ``last``.
 
     The ids lie in the heap or in ``block``. A deleted entity keeps its slot until the next
     repacking.
@@ -139,7 +139,9 @@ class Packing:
         self.stop = self._bounds[-1] if self._bounds else 0
         self.size = sum([pack.size for pack in self._ordered])
         self._debt = 0
-        self._last = NO_SLOT, NO_SLOT  # an id and its slot; one tuple, since threads share it
+        # The last id translated and its slot, in one tuple so that threads see both change
+        # together.
+        self._last = NO_SLOT, NO_SLOT
         self._hashed: tuple[Numbering, IntArray] | None = None
 
     def covering(self, id: int) -> Pack | None:
@@ -190,7 +192,7 @@ class Packing:
         return slots
 
     def by_pack(self, ids: IntArray) -> Iterator[tuple[Pack, IntArray]]:
-        """Yield each pack in whose range some of ``ids`` lie, with the rows of those."""
+        """Yield each pack that covers some of ``ids``, with the positions of those in ``ids``."""
         places = self._bound_array.searchsorted(ids, "right")
         rows = (places & 1).nonzero()[0]
         rows = rows.take(places.take(rows).argsort(kind="stable"))
@@ -212,7 +214,7 @@ class Packing:
         self._hashed = None
 
     def ids(self, slots: IntArray) -> IntArray:
-        """The ids at ascending slots, each of which must belong to an id."""
+        """Translate ascending ``slots`` to ids. Each slot must belong to an id."""
         if not len(slots) or slots.item(0) >= self.stop:
             return slots
         low, high = (bisect_right(self._bounds, slots.item(end)) for end in (0, -1))

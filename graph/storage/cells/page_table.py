@@ -5,8 +5,8 @@ mapped file as a rule, are read through one *window*: a view of that buffer from
 to the last. The table has the window of each chunk, and the chunk's position in it. A gather takes
 a few calls for each window, and NumPy checks every position against the window's length.
 
-A position is an entry of the table plus the low bits of an id, so it lies in that id's chunk.
-Nothing that is read from a block goes into it. An id that no chunk has is led to zeros.
+A position is a table entry plus the low bits of an id, so it always lies within that id's chunk. No
+position depends on data read from a block. An id without a chunk maps to a window of zeros.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ __all__ = ["PAGES_SPARSENESS_MAX", "CellPages"]
 
 Array = npt.NDArray[Any]
 Layers = tuple[Mapping[int, tuple[int, ...]], Sequence[Array]]  # edits by offset, and arrays
-# For each field an array, and the position in it of each chunk's cells, by the chunk's number.
+# For each field: an array, and a map from chunk number to the chunk's start in that array.
 _Window = list[tuple[Array, dict[int, int]]]
 
 # The minimum number of slots per edit in the filter of edited ids.
 _FILTER_PLACES = 32
 # Above this number, in-memory chunks are copied into one window if memory allows.
 _LOOSE_CHUNKS_MAX = 4
-# A hole takes only a few bytes in a page table.
+# The ``sparseness_max`` of page tables. It is high because a missing chunk costs only a few bytes.
 PAGES_SPARSENESS_MAX = 256
 
 
@@ -62,7 +62,7 @@ def _view_over(buffer: Any, arrays: dict[int, Array]) -> tuple[Array, dict[int, 
 
 
 def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
-    """Windows for all chunks, beginning with the one that has most."""
+    """Build windows that cover all ``chunks``. The window with the most chunks comes first."""
     groups: dict[int, dict[int, Sequence[Array]]] = {}
     for number, (_, arrays) in chunks.items():
         groups.setdefault(id(_buffer_of(arrays[0])), {})[number] = arrays
@@ -81,7 +81,7 @@ def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
 
 
 class _Exceptions:
-    """Finds the few ids whose values are not where a page table points. ``ids`` ascend."""
+    """The ascending ``ids`` whose cells were edited, so that their blocks are out of date."""
 
     __slots__ = ("_filter", "_ids")
 
@@ -91,7 +91,7 @@ class _Exceptions:
         self._filter[ids & (len(self._filter) - 1)] = True
 
     def among(self, ids: IntArray) -> tuple[IntArray, IntArray] | None:
-        """The rows of ``ids`` that are exceptions, and their places among all exceptions."""
+        """Return the rows of ``ids`` that were edited, and their indexes among all edited ids."""
         if not len(self._ids):
             return None
         rows = self._filter.take(ids & (len(self._filter) - 1)).nonzero()[0]

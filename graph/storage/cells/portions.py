@@ -1,4 +1,4 @@
-"""Cuts work on the values of a heap into portions by their bytes, without decoding them."""
+"""Splits a heap's values into batches (*portions*) of limited size, without decoding them."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ _FIRST = attrgetter("first")
 
 
 def sizes_of(heap: Heap, numbers: IntArray) -> IntArray:
-    """Estimate the bytes of some values. Number 0 has none.
+    """Estimate the size in bytes of each value with the heap ``numbers``. Null has size 0.
 
-    A stored value counts as the average of its page, and any other as its length.
+    A stored value counts as the average size in its page, and an in-memory value as its length.
     """
     blocks, sizes = heap.adopted, np.zeros(len(numbers), dtype=np.int64)
     if blocks.pages and len(numbers):

@@ -30,11 +30,11 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["PackedColumn", "Properties", "SparseColumn"]
 
-# A page of a scan ends with the entity that makes its large values exceed this.
+# A page of a scan is cut off once the large values of its entities exceed this size.
 _PAGE_BYTES = 8 * 1024 * 1024
 # The maximum factor by which a packed list grows when it becomes a list of Python floats.
 _UNPACKED_TIMES = 8
-# An average can mislead, so it cuts no chunk below this.
+# The minimum batch that ``rows_as_objects`` allows, since average value sizes can mislead.
 _OBJECT_ROWS_MIN = 256
 # Up to this number of columns, visiting all is faster than looking up those of given chunks.
 _FEW_COLUMNS = 256
@@ -51,7 +51,7 @@ class Properties(CellTable[Column]):
         return Column(epoch)
 
     def __getitem__(self, key: int) -> Column | SparseColumn | PackedColumn:
-        """The values of one key, to be read until the table is changed."""
+        """Return a view of a key's values, which is valid until the table is changed."""
         column = self._by_slot(key)
         return PackedColumn(column, self.packing) if self.packing.stop else column
 
@@ -60,7 +60,7 @@ class Properties(CellTable[Column]):
         return SparseColumn(column, sparse, key) if sparse.totals and sparse.total(key) else column
 
     def reader(self, key: int) -> Callable[[int], Any]:
-        """``self[key].value``, with one call for a value that lies in the key's own column."""
+        """Return a function like ``self[key].value`` that reads dense values in a single call."""
         if self.packing.stop:
             return self[key].value
         column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
@@ -96,7 +96,8 @@ class Properties(CellTable[Column]):
     def rows_as_objects(self, ids: IntArray, keys: Iterable[int] | None) -> int:
         """Return how many leading ``ids`` can have ``keys`` (None: all) decoded at once.
 
-        This bounds values of a few KiB, such as embeddings, by the average of their column.
+        This limits the memory for values of a few KiB, such as embeddings. Their size is estimated
+        from the average of their column.
         """
         if len(ids) <= _OBJECT_ROWS_MIN:
             return len(ids)
@@ -120,7 +121,7 @@ class Properties(CellTable[Column]):
         return [self.arrays[k] for k in {k for keys, _ in groups for k in keys}]
 
     def of_one(self, owner: int, texts: Sequence[str]) -> dict[str, Any]:
-        """All properties of one entity in the order of the catalog, which has the keys' texts."""
+        """Return one entity's properties in catalog order. ``texts`` maps key numbers to names."""
         if owner < self.packing.stop:
             owner = self.packing.slot(owner)
         columns, sparse, values = self.arrays, self.sparse, {}
@@ -184,7 +185,7 @@ class Properties(CellTable[Column]):
 
 
 class PackedColumn:
-    """The reads of a key by id, in a table that has packs."""
+    """A view of a key's values that translates between ids and slots (see ``packing.py``)."""
 
     __slots__ = ("_column", "_packing")
 
@@ -216,7 +217,7 @@ class PackedColumn:
 
 
 class SparseColumn:
-    """The reads of a ``Column`` for a key that is sparse in some chunks, or in all."""
+    """A ``Column``-like view of a key that is stored sparsely in some or all chunks."""
 
     __slots__ = ("_column", "_key", "_sparse")
 

@@ -78,7 +78,7 @@ class RelationshipTable(Chunked):
     def write(
         self, parts: list[Piece], types: IntArray | int, sources: IntArray, targets: IntArray
     ) -> None:
-        """Store new relationships of one type, or each of its own."""
+        """Store new relationships. ``types`` is one type id for all, or one for each."""
         for number, rows, offsets, count in parts:
             own_types, own_sources, own_targets = self.own(number)
             own_types[offsets] = (types if isinstance(types, int) else types[rows]) + 1
@@ -103,7 +103,7 @@ class RelationshipTable(Chunked):
                 self.drop(number)
 
     def sample(self, step_min: int, runs_max: int, run_slots: int) -> IntArray:
-        """The relationships in short runs of slots, evenly spaced over the chunks that exist."""
+        """Sample relationships in runs of ``run_slots`` slots, evenly spaced over the chunks."""
         order = np.array(self.order(), dtype=np.int64)
         if not len(order):
             return order

@@ -40,13 +40,13 @@ class Relocation(NamedTuple):
         return order[bisect_left(order, self.numbers.start) : bisect_left(order, self.numbers.stop)]
 
     def new_slots(self, numbers: Sequence[int], offsets: Sequence[IntArray]) -> IntArray:
-        """The new slots of the entities at some offsets of each of some chunks, end to end."""
+        """Return the concatenated new slots of the ``offsets[i]`` in each chunk ``numbers[i]``."""
         slots = self.new.slots(np.concatenate([*map(self.old.ids_in, numbers, offsets)]))
         assert NO_SLOT not in slots, "only entities that exist have cells"
         return slots
 
     def dense_chunks(self, array: Chunked, numbers: list[int]) -> Iterator[tuple[int, CellChunk]]:
-        """Yield the chunks that take the place of some chunks of an array, with their numbers."""
+        """Yield (number, chunk) for the new chunks that replace the chunks ``numbers``."""
         offsets, parts = [], []
         for number in numbers:
             arrays = array.chunks[number].arrays
@@ -63,7 +63,7 @@ class Relocation(NamedTuple):
     def sparse_chunks(
         self, sparse: SparseCells, numbers: list[int]
     ) -> Iterator[tuple[int, CellArrays]]:
-        """Yield the cells that take the place of some sparse chunks (at least one)."""
+        """Yield (number, cells) to replace the sparse chunks ``numbers`` (not empty)."""
         parts = [sparse.chunks[number].arrays() for number in numbers]
         slots = self.new_slots(numbers, [part.offsets for part in parts])
         joined = CellArrays(*map(np.concatenate, zip(*parts, strict=True)))

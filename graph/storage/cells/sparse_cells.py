@@ -1,6 +1,7 @@
-"""The cells of a table that no column or bitmap has, in chunks (``sparse_chunks.py``).
+"""Chunked storage for the cells of rare keys and labels (see ``sparse_chunks.py``).
 
-A name takes no object here: only a counter, and 13 bytes for each cell. All names share one heap.
+A *name* (a key or label) needs no object here, only a counter and 13 bytes for each cell. All names
+share one heap.
 
 Reading one name for many entities visits each of their chunks. So the cells of recently read names
 are cached as lists, ordered by id. A write marks its chunk in the name's list, and the next reader
@@ -76,7 +77,8 @@ class SparseCells(TaggedCells):
         self.chunks: dict[int, SparseChunk] | PartMap[SparseChunk] = {}
         self.totals: dict[int, array[int]] = {}
         self._own_pages: set[int] = set()
-        self._lists: dict[int, tuple[CellList, frozenset[int]]] = {}  # each with its stale chunks
+        # By name: the cached list of cells, and the chunks for which it is stale.
+        self._lists: dict[int, tuple[CellList, frozenset[int]]] = {}
 
     def copy(self, epoch: Epoch) -> SparseCells:
         twin = SparseCells.__new__(SparseCells)
@@ -110,7 +112,7 @@ class SparseCells(TaggedCells):
         return {} if chunk is None else chunk.row(owner & CHUNK_MASK)
 
     def rows(self, ids: IntArray) -> Iterator[tuple[IntArray, IntArray, TagArray, IntArray]]:
-        """Yield all cells of some entities in parts: their rows in ``ids``, names, tags, bytes."""
+        """Yield all cells of ``ids`` in batches of (rows in ``ids``, names, tags, cell values)."""
         if not self.chunks or not len(ids):
             return
         every, singles = np.arange(len(ids)), list[tuple[int, int, int, int]]()
@@ -132,7 +134,7 @@ class SparseCells(TaggedCells):
             yield table[0], table[1], table[2].astype(np.uint8), table[3]
 
     def gather(self, name: int, ids: IntArray) -> tuple[TagArray, IntArray]:
-        """The tags and the cells that ``ids`` have of one name."""
+        """Return the tag and the cell value of ``name`` for each of ``ids``."""
         if len(ids) <= _FEW_IDS:
             pairs = np.array([self.cell(name, owner) for owner in ids.tolist()], dtype=np.int64)
             return pairs.ravel()[0::2].astype(np.uint8), pairs.ravel()[1::2].copy()
@@ -187,7 +189,11 @@ class SparseCells(TaggedCells):
     # writes (by the root that owns this epoch)
 
     def put(self, name: int, owner: int, cell: Cell) -> tuple[bool, bool]:
-        """Write one cell. Returns whether there was one before, and whether edits were folded."""
+        """Write one cell.
+
+        Returns whether the cell existed before, and whether the write caused the chunk's pending
+        edits to be merged into its rows.
+        """
         number, offset, tag = owner >> CHUNK_BITS, owner & CHUNK_MASK, cell[0]
         chunk = self.chunks.get(number)
         old = NO_CELL if chunk is None else chunk.cell(offset, name)
@@ -212,7 +218,10 @@ class SparseCells(TaggedCells):
         return count < (_FEW_IDS if chunk is None else chunk.edits_max // 2)
 
     def merge(self, number: int, changes: CellArrays) -> int:
-        """Write many cells of one chunk, of which nulls remove. Returns how many there were."""
+        """Write many cells of one chunk, and return how many of them existed before.
+
+        A null in ``changes`` removes the cell.
+        """
         chunk = self.chunks.get(number) or SparseChunk(None, NO_ROWS)
         arrays = chunk.arrays()
         positions = arrays.find(changes.places)
@@ -278,6 +287,7 @@ class SparseCells(TaggedCells):
         for number, chunk in list(self.chunks.items()):
             arrays = chunk.arrays()
             rows, cells = np.flatnonzero(arrays.tags >= STRING), arrays.cells.copy()
-            if rows.size or chunk.edit_count:  # an edit may hide a number of the old heap
+            # A cell overwritten by an edit may still refer to the old heap.
+            if rows.size or chunk.edit_count:
                 cells[rows] = numbers[cells[rows]]
                 self._set_chunk(number, arrays._replace(cells=cells))

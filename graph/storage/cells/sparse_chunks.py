@@ -42,7 +42,7 @@ NO_CELL: Cell = (NULL, 0)
 
 
 class CellArrays(NamedTuple):
-    """Some cells of one chunk, with distinct places that ascend."""
+    """Cells of one chunk, sorted by their distinct ``places`` (entity offset, then name)."""
 
     places: npt.NDArray[np.uint32]
     tags: TagArray
@@ -93,14 +93,16 @@ class CellArrays(NamedTuple):
         return np.where(self.places.take(found, mode="clip") == places, found, -1)
 
     def spans(self, offsets: IntArray) -> tuple[IntArray, IntArray]:
-        """The positions of the cells of some entities, end to end, and how many each one has."""
+        """Return the positions of all cells of the entities at ``offsets``, and each one's
+        count.
+        """
         firsts = (offsets << _NAME_BITS).astype(np.uint32)
         starts = self.places.searchsorted(firsts)
         counts = self.places.searchsorted(firsts + np.uint32(1 << _NAME_BITS)) - starts
         return spans(starts, counts), counts
 
     def changed(self, changes: CellArrays) -> CellArrays:
-        """These cells with others put in, among which a null removes a cell."""
+        """Return a copy with ``changes`` applied. A null in ``changes`` removes the cell."""
         old, replaced = self, self.find(changes.places)
         if (replaced >= 0).any():
             old = self.without(replaced[replaced >= 0])
@@ -120,7 +122,7 @@ class CellArrays(NamedTuple):
 
 
 def _arrays_of(cells: list[tuple[int, int, int]]) -> CellArrays:
-    """Arrays of some cells, each of which is its place, its tag and its eight bytes."""
+    """Build sorted arrays from a list of (place, tag, cell value) tuples."""
     places, tags, values = zip(*cells, strict=True) if cells else ((), (), ())
     found = CellArrays(
         np.array(places, np.uint32), np.array(tags, np.uint8), np.array(values, np.int64)
@@ -173,9 +175,10 @@ NO_ROWS = SparseRows(_arrays_of([]))
 class SparseChunk:
     """Rows, and the edits that have not been folded into them. Only ``epoch`` may write.
 
-    ``size`` is the number of cells that are not null. ``counts`` is as in a ``CellChunk``, and
-    ``stored`` has the patch and the heap with which an unchanged chunk was opened. ``digests`` is
-    kept by ``digest.py``; unless ``is_hashed``, it is out of date for the names that have edits.
+    ``size`` is the number of non-null cells. ``counts`` is a cache, as in ``CellChunk``. While an
+    opened chunk is unchanged, ``stored`` has the patch and the heap that it was opened with.
+    ``digest.py`` caches hashes in ``digests``. Unless ``is_hashed`` is set, they are stale for the
+    names that have edits.
     """
 
     __slots__ = (
@@ -203,7 +206,7 @@ class SparseChunk:
 
     @staticmethod
     def with_edits(rows: SparseRows, edits: CellArrays, size: int) -> SparseChunk:
-        """The chunk of which ``edits()`` has returned these. The rows are not read."""
+        """Rebuild a chunk from its ``rows`` and the result of ``edits()``. Reads no block."""
         chunk = SparseChunk(None, rows)
         for place, tag, cell in zip(*[field.tolist() for field in edits], strict=True):
             chunk._edits.setdefault(place >> _NAME_BITS, {})[place & _NAME_MASK] = tag, cell
@@ -277,7 +280,7 @@ class SparseChunk:
         return found.changed(_arrays_of(edited)) if edited else found
 
     def put(self, offset: int, name: int, cell: Cell) -> None:
-        """Write one cell. The caller keeps ``size``."""
+        """Write one cell. The caller must update ``size``."""
         edited = self._edits.get(offset)
         self._edits[offset] = {name: cell} if edited is None else {**edited, name: cell}
         self.edit_count += edited is None or name not in edited

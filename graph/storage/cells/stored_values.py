@@ -13,7 +13,7 @@ values are cached, up to a number of bytes for the whole process (``DECODED``). 
 reached, further values are decoded for each read. Once those amount to twice the limit, all caches
 start afresh, which lets them follow the load at a bounded cost.
 
-One statement may offer the caches only its ``CacheShare``, so a single scan does not fill them.
+One statement may add at most its ``CacheShare`` to the caches, so a single scan cannot fill them.
 """
 
 from __future__ import annotations
@@ -63,21 +63,21 @@ _STRINGS_PER_SINGLE = 8
 _FEW_VALUES = 64
 # The maximum number of array slots that a heap's cache allocates per decoded value.
 _PLACES_PER_DECODED = 64
-# Places are given to 2 ** this many consecutive numbers at a time, which are a *stretch*.
+# The cache allocates slots for a *stretch* of ``2 ** _STRETCH_BITS`` consecutive values at a time.
 _STRETCH_BITS = 8
 _NO_PLACE = 2**62
 # Sizes in bytes: a dictionary entry, a string without its characters, and an object like a date.
 _ITEM_BYTES = 90
 _STRING_BYTES = 60
 _STRUCTURE_BYTES = 400
-# Single values ask for room in portions of this size.
+# Reads of single values reserve cache memory in steps of this size.
 _PORTION_BYTES = 4_096
 # A statement may add 1 / _STATEMENT_PARTS of its memory limit to the caches.
 _STATEMENT_PARTS = 8
 
 
 def encode_page(values: list[Any]) -> tuple[bytes, int]:
-    """Encode as many of the first ``values`` as make a page. Returns it and their number."""
+    """Encode the leading ``values`` that fit into one page. Returns the page and their count."""
     if set(map(type, values)) == {str} and sum(map(len, values)) <= _PAGE_BYTES:
         data = ("\0".join(values) + "\0").encode("utf-8", "surrogatepass")
         ends = np.flatnonzero(np.frombuffer(data, np.uint8) == 0) + 1
@@ -118,7 +118,8 @@ def _encoded(value: Any) -> tuple[int, bytes]:
         return _FLOATS_32 if value.typecode == "f" else _FLOATS_64, value.tobytes()
     try:
         return _ENCODED, encode_value(value)
-    except GraphError:  # garbage of a transaction that failed because its write set has no bytes
+    except GraphError:
+        # The value is garbage from a transaction that failed because it could not be encoded.
         return _ENCODED, encode_value(None)
 
 
@@ -143,8 +144,10 @@ class ValuePage:
         self._extent: Extent | None = None
         self._peeks = 0
         self._views: tuple[memoryview, memoryview, memoryview] | None = None
-        self._width: int | None = None  # of each value if all are such records, and else 0
-        self._typecode: str | None = None  # if all values are packed lists of one form, and else ""
+        # The common size of the values if all are ``_ENCODED`` and equally long, otherwise 0.
+        self._width: int | None = None
+        # The array type code if all values are packed lists of one type and length, otherwise "".
+        self._typecode: str | None = None
 
     def leave_old_place(self) -> None:
         """Forget the views of the block if it has moved."""
@@ -166,7 +169,7 @@ class ValuePage:
         return views
 
     def values(self, numbers: list[int]) -> list[Any]:
-        """Decode the values with some numbers, which ascend."""
+        """Decode the values with the ascending heap ``numbers``."""
         offsets, kinds, data = self._views or self._read()
         low, high = numbers[0] - self.first, numbers[-1] - self.first + 1
         is_dense = 1 < high - low <= _STRINGS_PER_SINGLE * len(numbers)
@@ -198,7 +201,7 @@ class ValuePage:
         return found
 
     def with_nulls(self, is_replaced: BoolArray) -> bytes:
-        """The bytes of a page that has nulls in place of some of these values."""
+        """Encode this page again, with null for each value that ``is_replaced`` marks."""
         offsets, kinds, data = self._views or self._read()
         places = np.flatnonzero(is_replaced).tolist()
         between = pairwise([-1, *places, self.count])
@@ -213,9 +216,9 @@ class ValuePage:
         return np.asarray(offsets).astype(np.int64), np.asarray(data)
 
     def records(self, numbers: IntArray, bytes_max: int) -> npt.NDArray[np.uint8] | None:
-        """The bytes of some values as rows, filled up with zeros.
+        """Return the encoded values with the heap ``numbers`` as zero-padded rows of bytes.
 
-        None unless all have the form of ``value_codec.py``, and at most ``bytes_max``.
+        Returns None unless each value was encoded by ``value_codec.py`` and fits ``bytes_max``.
         """
         offsets, kinds, data = map(np.asarray, self._views or self._read())
         places = numbers - self.first
@@ -246,7 +249,10 @@ class ValuePage:
         return extent.peek(start + (number - self.first) * width, width)
 
     def float_rows(self) -> tuple[str, npt.NDArray[np.uint8]] | None:
-        """The type code and a row of bytes for each value, if all are packed lists of one form."""
+        """Return the array type code, and a matrix with the bytes of one value in each row.
+
+        Returns None unless all values are packed float lists of one type and length.
+        """
         offsets, kinds, data = self._views or self._read()
         if self._typecode is None:
             is_even = (np.diff(offsets) == offsets[1]).all() and len(set(kinds)) == 1
@@ -353,16 +359,17 @@ DECODED = Decoded()
 
 
 class _Taken(NamedTuple):
-    """Decoded values in an array, which has places only for the stretches that are in use.
+    """A cache of decoded values, allocated in *stretches* of consecutive heap numbers.
 
-    A value's place is its number plus the shift of its stretch. The last shift and the last place
-    stand for all that are beyond them, and never have a value.
+    Only the stretches in use have slots. A value's index in ``objects`` is its heap number plus the
+    shift of its stretch. The last shift and the last slot are sentinels for out-of-range numbers,
+    and never have a value.
     """
 
     shifts: IntArray
     objects: ObjectArray
-    known: BoolArray  # which places have their value
-    used: int  # the places that belong to stretches
+    known: BoolArray  # marks the slots of ``objects`` that are filled
+    used: int  # the number of slots assigned to stretches
 
     def places(self, numbers: IntArray) -> IntArray:
         places: IntArray = self.shifts.take(numbers >> _STRETCH_BITS, mode="clip") + numbers
@@ -382,7 +389,7 @@ class _Taken(NamedTuple):
         return self._replace(shifts=shifts, used=self.used + (len(stretches) << _STRETCH_BITS))
 
 
-# Null has the number 0, so its stretch always has the first places.
+# The empty cache. Null has heap number 0, so its stretch always occupies the first slots.
 _ONLY_NULL = _Taken(
     np.array([0, _NO_PLACE]), np.full(2, None), np.array([True, False]), 1 << _STRETCH_BITS
 )
@@ -392,10 +399,10 @@ _keeping = threading.Lock()
 class StoredValues(dict[int, Any]):
     """The values of a heap by number: the older ones in pages, the newest as objects.
 
-    Like an array of objects, it can be indexed by one number, and has ``take`` for many. It is
-    itself the dictionary of the values that were read singly, so such a read needs no call.
-    ``_taken`` has the others. A number never gets another value, so the cache needs no
-    invalidation.
+    Like an array of objects, it can be indexed by one number, and has ``take`` for many. Values
+    read one at a time are cached in the dictionary itself, so a hit needs no Python call. Values
+    read in bulk are cached in ``_taken``. The value of a number never changes, so neither cache
+    needs invalidation.
     """
 
     __slots__ = ("__weakref__", "_decoded", "_keeps", "_parts", "_room", "_taken", "cached_bytes")
@@ -461,7 +468,7 @@ class StoredValues(dict[int, Any]):
         return self._decoded * _PLACES_PER_DECODED >= places
 
     def _keep(self, numbers: IntArray, values: ObjectArray) -> None:
-        """Enter values with ascending numbers in the arrays, if there is room."""
+        """Cache ``values`` under their ascending heap ``numbers``, if there is room."""
         taken = self._taken
         sample = values[:: len(values) // 4 + 1].tolist()
         size = sum(map(_object_bytes, sample)) * len(values) // len(sample)
@@ -477,7 +484,7 @@ class StoredValues(dict[int, Any]):
         taken = taken.with_room(length) if more else taken
         self._taken = taken = taken.with_stretches(new) if len(new) else taken
         places = taken.places(numbers)
-        taken.objects[places] = values  # first, because other threads read meanwhile
+        taken.objects[places] = values  # set before ``known``, for concurrent readers
         taken.known[places] = True
 
     def peek(self, numbers: IntArray) -> ObjectArray:
@@ -508,7 +515,10 @@ class StoredValues(dict[int, Any]):
 
 
 def _distinct(numbers: IntArray) -> tuple[IntArray, IntArray | None]:
-    """The distinct numbers, ascending, and each number's place in them unless it is its own."""
+    """Return the sorted distinct numbers, and the index of each input number among them.
+
+    The indexes are None if the input is already sorted and distinct.
+    """
     if (numbers[1:] > numbers[:-1]).all():
         return numbers, None
     return np.unique(numbers, return_inverse=True)

@@ -48,12 +48,12 @@ DENSE_CELLS_MIN = CHUNK_IDS // 8
 # arrays.
 _FREE_CHUNKS = 64
 _FREE_NAMES = 32
-# Names no longer start dense in this way once the catalog has more keys, or labels, than this.
+# The allowance of ``_FREE_CHUNKS`` ends once the catalog has more keys, or labels, than this.
 MANY_NAMES = 256
 # A name that is frequent in the whole graph starts dense in a chunk with fewer dense names than
 # this. In other chunks it must also be frequent in the previous chunk.
 _EXPECTED_NAMES = 16
-# An array with fewer cells for each of its chunks is thin.
+# An array is *thin*, and may be made sparse again, if it averages fewer cells per chunk than this.
 _THIN_CELLS = DENSE_CELLS_MIN // 4
 # The maximum number of cells to write without NumPy, for a name that has no array.
 _FEW_CELLS = 32
@@ -76,7 +76,7 @@ class CellTable(Generic[Dense]):
         self.sparse = _NO_CELLS
         self.packing = NO_PACKS
         self.has_many_names = False  # whether the catalog is large, so most names are rare
-        self._dense: _DenseNames | None = None  # it is made at its first use
+        self._dense: _DenseNames | None = None  # built on first use
         self._owns_dense = False
 
     def copy(self, epoch: Epoch) -> Self:
@@ -132,7 +132,7 @@ class CellTable(Generic[Dense]):
         return [(some, np.concatenate(rows)) for some, rows in groups.items()]
 
     def held(self, ids: IntArray) -> tuple[IntArray, IntArray]:
-        """The row in ``ids`` and the name of each cell that these entities have, in any order."""
+        """Return the row in ``ids`` and the name of every cell of these entities, in any order."""
         ids = self.packing.slots(ids)
         parts = [(_NO_IDS, _NO_IDS), *[part[:2] for part in self.sparse.rows(ids)]]
         for names, rows in self._dense_groups(ids):
@@ -144,7 +144,7 @@ class CellTable(Generic[Dense]):
         return all_rows, all_names
 
     def as_array(self, name: int) -> Dense:
-        """An array with all cells of a name, as older formats have it. It is not to be changed."""
+        """Return all cells of a name as one read-only dense array, as older formats store them."""
         array = self.arrays.get(name)
         if array is not None and not self.sparse.total(name):
             return array
@@ -195,7 +195,7 @@ class CellTable(Generic[Dense]):
         return array
 
     def array_to_load(self, name: int) -> Dense:
-        """The array of a name, to which the reader of a stored form is about to add chunks."""
+        """Return a name's array for a loader that will add chunks to it directly."""
         self._dense = None
         return self.own_array(name)
 
@@ -244,7 +244,7 @@ class CellTable(Generic[Dense]):
         *,
         fresh: bool = False,
     ) -> int:
-        """Set one name's cells of distinct ids to values that are not null.
+        """Set the key or label ``name`` of the distinct ``ids`` to the non-null ``values``.
 
         Returns how many had a cell before. ``fresh`` promises that none had one. ``parts`` are the
         ``pieces`` of their slots, if the caller has them.
@@ -273,7 +273,7 @@ class CellTable(Generic[Dense]):
         return had + self.own_array(name).write(parts, values, fresh=fresh)
 
     def write_cells(self, names: IntArray, ids: IntArray, values: Vector) -> None:
-        """Set cells of many names to values that are not null. The last one of a cell counts."""
+        """Set cells of many names to non-null values. If a cell repeats, its last value wins."""
         ids = self.packing.slots(ids)
         for number, rows, _, count in pieces(ids):
             every = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
@@ -305,7 +305,7 @@ class CellTable(Generic[Dense]):
         return sparse.merge(number, CellArrays.of(name, ids & CHUNK_MASK, tags, cells))
 
     def clear(self, name: int, ids: IntArray) -> int:
-        """Remove one name's cells of distinct ids, and return how many there were."""
+        """Remove the key or label ``name`` from the distinct ``ids``. Returns how many had it."""
         if not len(ids):
             return 0
         ids = self.packing.slots(ids)
@@ -415,7 +415,7 @@ class CellTable(Generic[Dense]):
             self.own_sparse().remove(number, moved)
 
     def _forget_dropped(self, name: int, numbers: list[int]) -> None:
-        """Note which of some chunks an array has dropped, and drop the array if it is empty."""
+        """Record which of the chunks ``numbers`` an array has dropped. Remove an empty array."""
         chunks = self.arrays[name].chunks
         for number in numbers:
             if number not in chunks:
@@ -435,7 +435,7 @@ class CellTable(Generic[Dense]):
     def thin_names(self) -> list[int]:
         """The names whose arrays are nearly empty, if that wastes more than a few megabytes.
 
-        Deletions leave such arrays, and so do the formats in which each name had one.
+        Such arrays result from deletions, and from older formats, which gave every name an array.
         """
         thin = [name for name in self.arrays if self._is_thin(name)]
         wasted = sum([len(self.arrays[name].chunks) for name in thin])
@@ -445,7 +445,7 @@ class CellTable(Generic[Dense]):
         return self.arrays[name].count < _THIN_CELLS * len(self.arrays[name].chunks)
 
     def make_sparse(self, name: int) -> None:
-        """Move the cells of a name out of the chunks of its array in which they are few."""
+        """Move a name's cells to sparse storage in each chunk where the name is rare."""
         array = self.arrays[name]
         ids = scan_chunks(array, 0, array.count)[0]
         parts = [
@@ -466,9 +466,10 @@ class CellTable(Generic[Dense]):
         self._forget_dropped(name, numbers)
 
     def adopt_parts(self, start: Self, equal: Self) -> None:
-        """Take the form that ``equal`` has of each part that this table shares with ``start``.
+        """Replace each part that is unchanged since ``start`` by its counterpart in ``equal``.
 
-        The two have equal contents. A part is taken only if it holds the same cells in both.
+        ``start`` and ``equal`` have the same contents, but may store them differently. A part is
+        replaced only if it holds the same cells in both.
         """
         alike = [
             name
@@ -492,12 +493,12 @@ class _DenseNames:
 
 
 def texts_of(names: IntArray, texts: Sequence[str]) -> Iterator[str]:
-    """Look up the texts of some names. For many it pays to have the catalog's as a tuple."""
+    """Map catalog numbers to their texts. For many lookups, ``texts`` is copied to a tuple."""
     return map((tuple(texts) if 8 * len(names) > len(texts) else texts).__getitem__, names.data)
 
 
 def by_name(rows: IntArray, names: IntArray) -> Iterator[tuple[int, IntArray]]:
-    """Yield each name of some cells with its rows, both in ascending order."""
+    """Group cells by name. Yields each name with its rows, both in ascending order."""
     if len(rows):
         order = np.argsort(names << 32 | rows, kind="stable")
         rows, names = rows[order], names[order]
@@ -508,6 +509,6 @@ def by_name(rows: IntArray, names: IntArray) -> Iterator[tuple[int, IntArray]]:
 def by_row(
     rows: IntArray, names: IntArray, count: int
 ) -> tuple[IntArray, Iterator[tuple[int, int]]]:
-    """The order of some cells by row and name, and where each of ``count`` rows lies in it."""
+    """Return the permutation that sorts cells by row and name, and each row's range in it."""
     ends = np.bincount(rows, minlength=count).cumsum().tolist()
     return np.argsort(rows << 32 | names, kind="stable"), pairwise([0, *ends])

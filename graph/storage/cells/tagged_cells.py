@@ -1,9 +1,9 @@
 """Values as cells, and the collection of a heap's garbage.
 
 A cell is a one-byte tag (null, boolean, integer, float, string, object) and eight bytes: the value
-itself, or, for strings and objects, its number in a heap (``heap.py``). Those of null are zero. So
-any mixture of types is ordinary. Counts for each tag tell a read which single type it deals with,
-as nearly always.
+itself, or, for strings and objects, its number in a heap (``heap.py``). A null is all zeros. So a
+column can hold any mixture of types. Nearly always it has just one, which a read can tell from the
+number of cells with each tag.
 """
 
 from __future__ import annotations
@@ -65,9 +65,9 @@ TAG_OF_TYPE: dict[type, int] = {
     float: FLOAT,
     str: STRING,
 }
-# A write rebuilds a heap that has this many values more than twice its column's.
+# A write rebuilds a heap whose value count exceeds twice its live references plus this allowance.
 _GARBAGE_SPARE = 4_096
-# A heap is not searched for less garbage than this.
+# A heap is scanned for garbage only if the suspected garbage exceeds this size.
 _GARBAGE_BYTES_MIN = 256 * 1024
 # A stored heap with fewer live bytes is rebuilt even if memory is short.
 _SMALL_HEAP_BYTES = 1024 * 1024
@@ -77,11 +77,11 @@ TagArray = npt.NDArray[np.uint8]
 
 
 class TaggedCells:
-    """The heap and the counts of some cells. A subclass says where the cells lie."""
+    """The base of cell containers, with their heap and tag counts. Subclasses store the cells."""
 
     def __init__(self) -> None:
         self.heap = Heap()
-        self.counts = [0] * TAGS  # cells by tag; that of NULL is not kept
+        self.counts = [0] * TAGS  # the number of cells with each tag, not maintained for NULL
         # The number of heap references dropped since the last garbage scan, and the heap size then.
         self._lost = self._searched_bytes = 0
 
@@ -138,7 +138,7 @@ class TaggedCells:
         return tag, 1 if value else 0
 
     def vector_of(self, tags: TagArray, cells: IntArray) -> Vector:
-        """Decode cells to a vector of the tightest kind."""
+        """Decode cells to a vector of the most specific kind that holds them all."""
         present = [tag for tag in range(1, TAGS) if self.counts[tag]]
         if len(present) > 1:
             seen = np.bincount(tags, minlength=TAGS)
@@ -150,9 +150,7 @@ class TaggedCells:
         return self.typed(present[0], tags != NULL, cells)
 
     def typed(self, tag: int, valid: BoolArray, cells: IntArray) -> Vector:
-        """Decode cells that all have the type ``tag`` to a vector, with null
-        where not ``valid``.
-        """
+        """Decode cells of the single type ``tag`` to a vector, with null where not ``valid``."""
         if tag == OBJECT:
             if (temporal := temporal_cells(self.heap, cells)) is not None:
                 return temporal
@@ -208,7 +206,11 @@ class TaggedCells:
             self._rebuild_heap(self.used_tags(), retire=False)
 
     def _has_room_to_rebuild(self) -> bool:
-        """Garbage in blocks takes no memory, while a new heap does until it is stored."""
+        """Whether there is enough memory to rebuild the heap.
+
+        Rebuilding a stored heap costs memory: its garbage lies in blocks and takes none, while the
+        new heap stays in memory until it is stored.
+        """
         heap, live = self.heap, min(self.counts[STRING] + self.counts[OBJECT], self.heap.count)
         size = heap.size_bytes * live // heap.count
         return not heap.adopted.pages or size < _SMALL_HEAP_BYTES or SPARE_MEMORY.has_room(size)
@@ -253,7 +255,7 @@ class TaggedCells:
         return sampled(used) if len(used) <= len(unused) else max(size - sampled(unused), 0)
 
     def used_tags(self) -> TagArray:
-        """For each number of the heap, the tag of the cells that have it; NULL if none does."""
+        """For each heap value, return the tag of the cells that refer to it; NULL if none does."""
         used = np.zeros(self.heap.count, dtype=np.uint8)
         for tags, cells in self._all_cells():
             rows = np.flatnonzero(tags >= STRING)
@@ -261,7 +263,11 @@ class TaggedCells:
         return used
 
     def _rebuild_heap(self, used: TagArray, *, retire: bool) -> None:
-        """Build a new heap of the ``used`` values. ``retire``: roots with the old one end soon."""
+        """Build a new heap of the ``used`` values.
+
+        ``retire`` first frees the old heap's string dictionary. Set it if the roots that use the
+        old heap will be released soon.
+        """
         old, heap = self.heap, Heap()
         numbers = np.zeros(len(used), dtype=np.int64)
         kept = np.flatnonzero(used)

@@ -1,9 +1,10 @@
 """Converts dates, times and durations between bytes and typed cells, without an object for each.
 
 Their bytes (``value_codec.py``) have the fields at fixed places, and the time zone last. So the
-values become the rows of a matrix of bytes, in which each field is a column. Write sets and pages
-have those bytes. A heap keeps them beside the objects that are not stored yet: at once for a
-column of cells, and otherwise when they are first read.
+values become the rows of a matrix of bytes, in which each field is a column. Such a row is a
+*record*. Write sets and pages contain these records. A heap also caches them for values that are
+not stored yet: on insertion if the values come as a typed column, and otherwise on their first
+read.
 """
 
 from __future__ import annotations
@@ -53,12 +54,12 @@ Bytes = npt.NDArray[np.uint8]
 # Below these numbers of values, in total or per page, handling them as objects is faster.
 _VALUES_MIN = 32
 _VALUES_PER_PAGE_MIN = 8
-# Enough for a date-time with the longest name of a zone.
+# The maximum size of an encoded value. It fits a date-time with the longest zone name.
 _RECORD_BYTES = 52
 _NULL = 0  # the one byte of a null
 _CLOCK = ((TICKS, 8),)
 _DATE = ((DAY, 4),)
-# The fields after the tag: the column of each, and its bytes.
+# The encoded fields after the tag byte, each as (column in the typed cells, size in bytes).
 _FIELDS = {
     TemporalType.DATE: _DATE,
     TemporalType.LOCAL_TIME: _CLOCK,
@@ -70,7 +71,7 @@ _FIELDS = {
 
 
 def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
-    """The values with these numbers; None unless they are many, and of one temporal type."""
+    """Read heap values as a temporal vector; None if they are few or not of one temporal type."""
     if len(numbers) < _VALUES_MIN:
         return None
     present = numbers != 0
@@ -79,13 +80,17 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     records = None if type is None else _records(heap, np.where(present, numbers, some))
     if type is None or records is None:
         return None
-    objects = heap.values  # the numbers may be a view of cells, which a write changes
+    # ``numbers`` is copied below, since it may be a view of cells that a later write changes.
+    objects = heap.values
     source = (objects, numbers.copy()) if isinstance(objects, np.ndarray) else None
     return _of_records(type, records, present, source)
 
 
 def known_records(heap: Heap, start: int, stop: int) -> Bytes | None:
-    """The bytes of consecutive values, if the heap has kept them all and they are of one length."""
+    """Return the cached encodings of the heap values from ``start`` to before ``stop``.
+
+    Returns None unless all of them are cached and equally long.
+    """
     if (kept := heap.records) is None or start < kept[0]:
         return None
     rows = slice(start - kept[0], stop - kept[0])
@@ -95,7 +100,7 @@ def known_records(heap: Heap, start: int, stop: int) -> Bytes | None:
 
 
 def encoded_cells(vector: Vector) -> bytes | None:
-    """The bytes of all values, end to end; None unless they are many dates or times of one zone."""
+    """Encode a vector in bulk. Returns None unless it has many dates or times of one zone."""
     if not isinstance(vector, TemporalVector) or (records := _encoded(vector)) is None:
         return None
     if vector.present is None:
@@ -112,7 +117,8 @@ def add_temporals(heap: Heap, vector: TemporalVector) -> IntArray:
     if encoded is not None and encoded.shape[1] <= _RECORD_BYTES and numbers[0] >= first:
         records, lengths = _kept_records(heap, first, len(objects))
         records[numbers - first, : encoded.shape[1]] = encoded
-        lengths[numbers - first] = encoded.shape[1]  # last, because other threads read meanwhile
+        # Set the lengths last: concurrent readers take them to mean that the records are complete.
+        lengths[numbers - first] = encoded.shape[1]
     return numbers
 
 
@@ -120,7 +126,7 @@ def _encoded(vector: TemporalVector) -> Bytes | None:
     if len(vector) < _VALUES_MIN:
         return None
     zone, *others = vector.zones
-    # The bytes of other zones have each value's offset.
+    # These zones are encoded the same for every value. Other zones include each value's UTC offset.
     is_constant = zone is None or isinstance(zone, timezone) or getattr(zone, "key", None)
     if others or not is_constant or vector.type is TemporalType.DURATION:
         return None
@@ -189,7 +195,10 @@ def _of_records(
 def _zones(
     type: TemporalType, records: Bytes, start: int, cells: IntArray
 ) -> tuple[tzinfo | None, ...] | None:
-    """The zones that records have from ``start`` on. Their offsets and places go into ``cells``."""
+    """Return the distinct time zones, which are encoded from byte ``start`` of each record.
+
+    Each row's UTC offset and the index of its zone are written into ``cells``.
+    """
     encoded = records[:, start:]
     firsts: Any = [0]
     if encoded.tobytes() != encoded[0].tobytes() * len(encoded):
@@ -241,20 +250,24 @@ def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
 
 
 def _kept_records(heap: Heap, first: int, count: int) -> tuple[Bytes, Bytes]:
-    """Room for ``count`` records from the number ``first`` on, and their lengths; 0 if unknown."""
+    """Return the heap's cache of encoded values, and their lengths (0: not cached yet).
+
+    The cache is grown to hold ``count`` values from the heap number ``first`` on.
+    """
     kept = heap.records
     if kept is not None and kept[0] == first and len(kept[2]) >= count:
         return kept[1:]
     records, lengths = np.zeros((count, _RECORD_BYTES), np.uint8), np.zeros(count, np.uint8)
     if kept is not None and kept[0] == first:
-        lengths[: len(kept[2])] = kept[2]  # first, because other threads write meanwhile
+        # Copy the lengths first, since other threads may add records in the meantime.
+        lengths[: len(kept[2])] = kept[2]
         records[: len(kept[2])] = kept[1]
     heap.records = first, records, lengths
     return records, lengths
 
 
 def _newest(heap: Heap, first: int, objects: ObjectArray, places: IntArray) -> Bytes | None:
-    """The records of values that the heap has as objects."""
+    """Return the encodings of in-memory heap values, and cache those that were missing."""
     records, lengths = _kept_records(heap, first, len(objects))
     missing = distinct(places[lengths[places] == 0])
     if len(missing):
@@ -268,6 +281,7 @@ def _newest(heap: Heap, first: int, objects: ObjectArray, places: IntArray) -> B
         if max(map(len, encoded)) > _RECORD_BYTES:
             return None
         records[missing] = np.array(encoded, f"S{_RECORD_BYTES}")[:, None].view(np.uint8)
-        lengths[missing] = list(map(len, encoded))  # last, because other threads read meanwhile
+        # Set the lengths last: concurrent readers take them to mean that the records are complete.
+        lengths[missing] = list(map(len, encoded))
     found: Bytes = records.take(places, axis=0)[:, : lengths.take(places).max()]
     return found

@@ -23,9 +23,9 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["ValueCodes", "member_counts"]
 
-# A column with more different values is not numbered; a column of ages or cities has fewer.
+# The maximum number of distinct values in a dictionary. A column of ages or cities has fewer.
 VALUES_MAX = 4_096
-# How often a chunk is grouped in the ordinary way before it is numbered.
+# The number of times that a chunk is grouped in the ordinary way before it is dictionary-encoded.
 USES = 3
 
 # The maximum number of labels for which a chunk caches value counts.
@@ -42,8 +42,9 @@ class ValueCodes:
 
     def __init__(self, tag: int, heap: Any) -> None:
         self.tag = tag
-        self.heap = heap  # cells of strings are positions in it
-        self.cells: IntArray = np.zeros(1, dtype=np.int64)  # by number; only replaced, not changed
+        self.heap = heap  # the heap to which string cells refer
+        # The cell of each code. The array is replaced, never changed in place.
+        self.cells: IntArray = np.zeros(1, dtype=np.int64)
         self.full = False  # set once there are too many values; encoding is not tried again
         self._numbers: dict[int, int] = {}
         self._lock = threading.Lock()
