@@ -1,4 +1,4 @@
-"""The numbers by which requests say how Bolt values are written for their client."""
+"""Numbers the Bolt dialects, so that a request can say how to encode values for its client."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from rayft.bolt.versions import PROTOCOLS, Dialect
 
 __all__ = ["DIALECTS", "HANDLE_DIALECT", "dialect_number"]
 
-# A place in this tuple stands for a dialect in messages: add only to its end.
+# Messages identify a dialect by its index in this tuple, so only append to it.
 DIALECTS: tuple[Dialect, ...] = (
     PROTOCOLS[5, 4].dialect,
     PROTOCOLS[4, 4].dialect,
@@ -16,9 +16,9 @@ DIALECTS: tuple[Dialect, ...] = (
     PROTOCOLS[5, 8].dialect,
     PROTOCOLS[6, 0].dialect,
     PROTOCOLS[6, 1].dialect,
-    # The first release's handle: all values, and failures as they were before GQL's.
+    # The Python handle of the first release: all value types, and errors in the pre-GQL format.
     PROTOCOLS[5, 4].dialect._replace(vectors=True, uuids=True),
-    # Today's handle: the newest version, with rows by columns.
+    # The current Python handle: the newest Bolt version, with results in columnar form.
     PROTOCOLS[6, 1].dialect._replace(columns=True),
 )
 HANDLE_DIALECT = DIALECTS[8]
@@ -26,5 +26,5 @@ _NUMBERS = {dialect: number for number, dialect in enumerate(DIALECTS)}
 
 
 def dialect_number(dialect: Dialect) -> int:
-    """The dialect's place in ``DIALECTS``."""
+    """The dialect's index in ``DIALECTS``."""
     return _NUMBERS[dialect]

@@ -7,7 +7,7 @@
 The header may grow: unknown trailing fields are skipped. ``format`` is the newest format that the
 sender reads (``formats.py``).
 
-A server takes nothing
+A server accepts no message
 
 * from an older incarnation of a peer than the newest that it has heard of, so two incarnations of
   one server cannot both take part;
@@ -16,10 +16,10 @@ A server takes nothing
   lost or emptied has forgotten its votes and its acknowledgements, and would break promises that
   the cluster rests on.
 
-Which directory belongs to an id: the one in the cluster's membership, which names it for servers
-that were added to a running cluster; for the first servers the one with which this server, or one
-that introduced itself to this server, met it first. That is remembered for ever (``on_met`` makes
-it durable before the message counts). Servers that are no members may come with any.
+Each server id is bound to one data directory. For a server that was added to a running cluster, the
+membership names that directory. For an initial member, it is the directory with which the member
+was first seen, by this server or by a peer that reported it. The binding is permanent, and
+``on_met`` makes it durable before the message is accepted. Non-members may use any directory.
 
 A message that is refused is dropped and the reason kept, for the log and for ``SHOW SERVERS``.
 """
@@ -81,10 +81,11 @@ class EnvelopeSealer:
         self._remembered = dict(peers or {})
         self._declared: dict[int, str] = {}
         self._members: frozenset[int] = frozenset()
-        self._newest: dict[int, tuple[str, int]] = {}  # directory and incarnation heard of last
+        # The data directory and incarnation last seen for each server id.
+        self._newest: dict[int, tuple[str, int]] = {}
         self.newest_format = newest
         self.format_in_force = formats.OLDEST
-        self._formats: dict[int, int] = {}  # the newest that each peer has announced
+        self._formats: dict[int, int] = {}  # the newest format that each peer has announced
         # Headers rarely change, so accepted ones and our own are cached. Both caches are reset
         # whenever their inputs change.
         self._taken_heads: dict[bytes, int] = {}  # the sender of each accepted header
@@ -134,7 +135,7 @@ class EnvelopeSealer:
     ) -> str:
         """The reason to reject an incarnation of a server; empty if there is none.
 
-        (``is_outdated`` is asked apart: it depends on what a server says in its introduction.)
+        The peer's format is checked separately, by ``is_outdated``, when it introduces itself.
         """
         if cluster_id and self.cluster_id and cluster_id != self.cluster_id:
             return f"belongs to cluster {cluster_id}, this server to {self.cluster_id}"

@@ -74,8 +74,8 @@ class FrameKind(IntEnum):
     PEER = 1  # one server's messages to another, as in ``ServerActor.deliver``
     REQUESTS = 2  # a gateway's requests, as in ``ServerActor.submit``
     REPLIES = 3  # to a gateway, as in ``GatewayActor.deliver``
-    ACKNOWLEDGEMENT = 4  # nothing but the numbers in its head
-    CALL = 5  # to an actor of another Ray cluster; the number is the call's
+    ACKNOWLEDGEMENT = 4  # has no payload, only the numbers in the header
+    CALL = 5  # a call to an actor of another Ray cluster; the frame's number identifies the call
     RESULT = 6  # the result of a bridged call
     READER = 7  # between a server and its reader, in either direction (``readers/messages.py``)
 
@@ -85,8 +85,8 @@ class Greeting:
     """The first thing that is sent on a channel."""
 
     caller: CallerKind
-    sender: int  # a server's id, a gateway's key
-    stream: int  # a gateway's; see ``message_order.OrderedSender``
+    sender: int  # a server's id, or a gateway's key
+    stream: int  # a gateway's stream id; see ``message_order.OrderedSender``
     nonce: bytes
 
     @staticmethod
@@ -148,7 +148,7 @@ def encode_frame(kind: FrameKind, number: int, acknowledged: int, message: bytes
 
 
 class FrameReader:
-    """Cuts what arrives into frames."""
+    """Splits a received byte stream into frames."""
 
     def __init__(self) -> None:
         self._data = bytearray()

@@ -20,19 +20,20 @@ class Introduction:
     """One incarnation of a server or gateway, and how to reach it."""
 
     kind: str  # "server" or "gateway"
-    server_id: int  # the server it is, or belongs to
+    server_id: int  # the server's id; for a gateway, that of its server
     incarnation: int
     handle: Any
-    # Gateway: where Bolt clients reach it; server: where its Ray node listens. host:port
+    # As host:port: a gateway's Bolt address, or the address of a server's Ray node.
     address: str = ""
     key: int = 0  # gateway: identifies this incarnation in requests
     # Set only for servers; see ``envelope.py``.
     directory: str = ""
     cluster_id: str = ""
-    peers: tuple[tuple[int, str], ...] = ()  # directories that it knows of others, by server id
-    format: int = formats.OLDEST_PEER  # the newest that it reads (``formats.py``)
+    # (server id, data directory id) for each peer that this server knows.
+    peers: tuple[tuple[int, str], ...] = ()
+    format: int = formats.OLDEST_PEER  # the newest format that the actor reads (``formats.py``)
     version: str = ""  # Rayft's version, for display
-    process: int = 0  # gateway: which of the processes that share its server's port
+    process: int = 0  # gateway: its number among the processes that share one Bolt port
     open: bool = False  # gateway: every client is an administrator
     exact_reads: bool = False  # unused; it holds the place of later fields in pickles
     # Server: the endpoints at which it listens for channels (``connection.py``), and the secret
@@ -40,7 +41,7 @@ class Introduction:
     endpoints: tuple[str, ...] = ()
     secret: bytes = field(default=b"", repr=False)
     witness: bool = False  # server: it has no graph, and answers no queries
-    # Its process id, and where processes of its host find a server's pulse (``pulse.py``).
+    # The process id, and the path of a server's shared-memory heartbeat (``pulse.py``).
     pid: int = 0
     pulse: str = ""
     group: int = 0  # server: the number of its Raft group

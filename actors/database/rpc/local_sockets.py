@@ -1,12 +1,12 @@
-"""Where a database can be found by the programs of the user who runs it, on its own host.
+"""Locates the Unix sockets through which a user's programs reach a database on the same host.
 
 Each gateway listens on a Unix socket, too. Its path is
 
     <temporary directory>/rayft-<user id>/<database>/<Bolt port>-<process id>
 
-The second directory belongs to one user and is closed to all others, so whoever can open the socket
-may do what that user may: no password is asked. ``<database>`` stands for the data directory that
-the servers of one command have in common.
+The directory ``rayft-<user id>`` belongs to one user and is closed to all others, so whoever can
+open the socket may do what that user may: no password is asked. ``<database>`` stands for the data
+directory that the servers of one command have in common.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def private_directory() -> Path:
 
 
 def _user() -> int:
-    """This user's id. Windows has none, and no database of its own."""
+    """This user's id; -1 on Windows, which has no user ids and runs only clients."""
     return os.getuid() if hasattr(os, "getuid") else -1
 
 
@@ -68,7 +68,7 @@ def socket_path(data: Path | str, port: int) -> Path:
 def found_sockets(database: str = "") -> dict[str, list[Path]]:
     """Sockets by database, those of the lowest Bolt port first; some may be dead.
 
-    ``database``: look for that one alone.
+    If ``database`` is given, only its sockets are returned.
     """
     private = private_directory()
     if not is_private(private):
@@ -77,7 +77,7 @@ def found_sockets(database: str = "") -> dict[str, list[Path]]:
     for path in private.glob(f"{database or '*'}/*-*"):
         if path.name.replace("-", "").isdigit():
             found.setdefault(path.parent.name, []).append(path)
-    # Programs start with different processes of a gateway, which spreads the load.
+    # Each program orders a gateway's processes differently, which spreads the load.
     return {
         name: sorted(paths, key=lambda path: (port_of(path), hash((path, os.getpid()))))
         for name, paths in found.items()
@@ -85,5 +85,5 @@ def found_sockets(database: str = "") -> dict[str, list[Path]]:
 
 
 def port_of(path: Path) -> int:
-    """The Bolt port of the gateway that listens there."""
+    """The Bolt port of the gateway that listens on the socket ``path``."""
     return int(path.name.partition("-")[0])

@@ -22,8 +22,8 @@ __all__ = ["KEPT_BYTES_MAX", "MISSING_SECONDS_MAX", "OrderedSender", "Receiver",
 # when a channel opens. The receiver waits for messages that are no longer in the buffer.
 KEPT_BYTES_MAX = 4 * 2**20
 KEPT_MESSAGES_MAX = 1_000
-# How long the others wait for a message that is missing. It was lost with a connection of Ray's;
-# the gateway, which will have noticed, gives up what it asked.
+# How long later messages wait for a missing one. A message goes missing when a Ray connection
+# breaks. The gateway notices that, and abandons the requests in it.
 MISSING_SECONDS_MAX = 5.0
 # With more out-of-order messages than this, the receiver stops waiting for the missing one.
 EARLY_MESSAGES_MAX = 10_000
@@ -35,7 +35,7 @@ class Unacknowledged(Generic[T]):
     """Numbered messages that the other end may not have."""
 
     def __init__(self) -> None:
-        self.last = 0  # the number given last
+        self.last = 0  # the number of the most recent message
         self.bytes = 0
         self._messages: deque[tuple[int, T, int]] = deque()
 
@@ -117,7 +117,7 @@ class Receiver:
 
     def __init__(self) -> None:
         self.stream = 0
-        self.taken = 0  # the number up to which all have been taken, or given up
+        self.taken = 0  # all messages up to this number have been delivered or skipped
         self._early: dict[int, bytes] = {}
         self._missing_since: float | None = None
 

@@ -1,4 +1,4 @@
-"""The notes by which processes run parts of one another's reads (``parts/``), from format 6 on.
+"""The messages by which processes share the parts of a parallel read (``parts/``, format 6).
 
 The *coordinator* is the process that has the statement, and a *helper* is another one. Notes may be
 lost or doubled. Fields travel by position: append new ones, with defaults.
@@ -44,20 +44,22 @@ class _NoteBody(Struct, array_like=True, frozen=True):
 
 
 class Hold(_NoteBody, tag=1, frozen=True):
-    """Keep the state of a database as of a log index, and answer. It is repeated while parts run.
+    """Asks a helper to keep a database's state as of a log index, and to answer with ``Holding``.
 
-    With index 0, keep all its states for a moment, since one of them is about to be asked for.
+    The coordinator repeats this message while parts run. Index 0 asks to keep all states of the
+    database for a moment, since one of them is about to be requested.
     """
 
     database: int
     index: int
     is_asked: bool  # the statement has ``runtime=parallel``
     age_seconds: float  # since the read's first ``Hold``
-    seconds_left: float  # until its deadline
-    # Relays fill these in: to how many servers it went, and to how many processes of this one.
+    seconds_left: float  # until the read's deadline
+    # Set by the relays: the number of servers that received this message, and the number of
+    # processes on this server that did.
     servers: int = 0
     processes: int = 0
-    is_near: bool = False  # this is the coordinator's server
+    is_near: bool = False  # whether the helper belongs to the coordinator's server
 
 
 class Holding(_NoteBody, tag=2, frozen=True):
@@ -65,8 +67,9 @@ class Holding(_NoteBody, tag=2, frozen=True):
 
     hold: Hold
     applied: int  # the helper's log index
-    slots: int | None  # the parts that it runs at a time; None until its log has come far enough
-    running: list[int]  # the parts that it has and has not answered
+    # How many parts the helper runs at once; None until it has applied the requested index.
+    slots: int | None
+    running: list[int]  # the parts that the helper has received and not yet answered
 
 
 class RunPart(_NoteBody, tag=3, frozen=True):

@@ -125,7 +125,7 @@ class EmptyEntryWanted:
 class FreshnessAsked:
     """A follower's request for the leader's read index.
 
-    ``term``: the sender's when this left, its low 32 bits.
+    ``term`` holds the low 32 bits of the sender's term at the time of sending.
     """
 
     question: int
@@ -134,7 +134,7 @@ class FreshnessAsked:
 
 @dataclass(frozen=True, slots=True)
 class FreshnessTold:
-    """The leader's read index: no write acknowledged by then has a higher log index.
+    """The leader's read index, which covers all writes acknowledged before the request.
 
     A majority has confirmed that the sender led.
     """
@@ -147,7 +147,7 @@ class FreshnessTold:
 class Connected:
     """A note to the leader with the (id, incarnation) of the servers that the sender reaches.
 
-    ``unapplied``: committed entries that it has not applied yet.
+    ``unapplied`` is the number of committed entries that the sender has not applied yet.
     """
 
     servers: tuple[tuple[int, int], ...]
@@ -163,9 +163,9 @@ class KindWanted:
 
 @dataclass(frozen=True, slots=True)
 class ViewsWanted:
-    """A note to the leader that the sender has readers, with the states of their transactions."""
+    """Asks the leader to keep the snapshots used by transactions in the sender's readers."""
 
-    views: tuple[tuple[int, int], ...]  # the number of a database, and a log index
+    views: tuple[tuple[int, int], ...]  # (database number, log index) pairs
 
 
 Note = (

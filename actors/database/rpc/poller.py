@@ -13,7 +13,7 @@ from rayft.actors.database.rpc.connection import Connection
 
 __all__ = ["Poller"]
 
-# The longest wait that the system is asked for. A server's loop is due much sooner.
+# The upper limit on one ``select`` timeout. A server's loop normally wakes much sooner.
 WAIT_SECONDS_MAX = 60.0
 
 Take = Callable[[bytes], bool]
@@ -56,7 +56,8 @@ class Poller:
             added = self._added.popleft()
             receive = partial(self._receive, *added)
             self._selector.register(added[0], selectors.EVENT_READ, receive)
-            receive()  # data that came with the handshake has already left the socket
+            # Data that arrived with the handshake is already buffered, so ``select`` would miss it.
+            receive()
 
     def _receive(self, connection: Connection, take: Take, ended: Callable[[], None]) -> None:
         data = connection.receive_at_once()

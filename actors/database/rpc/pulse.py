@@ -1,8 +1,7 @@
 """A server's pulse: a few numbers in shared memory, by which its gateway sees that it is stalled.
 
-The server loop writes when its next turn is due at the latest. A stalled server cannot say that it
-is stalled, but that time passes, and another process of the host can read it. Both use
-``server_clock``.
+The server loop publishes the deadline of its next turn. A stalled server cannot report its stall,
+but another process on the host can see that the deadline has passed. Both use ``server_clock``.
 
 On Linux the memory belongs to no file system, so a stalled or full disk does not affect it, and
 nothing is left when the process is killed. Elsewhere it is a file in the server's directory.
@@ -25,14 +24,14 @@ _FORM = struct.Struct("4q")
 class Beat(NamedTuple):
     """The latest values that the server loop has written."""
 
-    due_ms: int  # the next turn begins by then; 0 before the first turn
+    due_ms: int  # the deadline for the loop's next turn; 0 before the first turn
     interval_ms: int  # between two heartbeats
     term: int
     leader: int
 
 
 class Pulse:
-    """The server's end. Other processes of this user and host open ``path``."""
+    """The writing side of a server's pulse. Processes of the same user and host open ``path``."""
 
     def __init__(self, directory: Path) -> None:
         if sys.platform == "linux" and hasattr(os, "memfd_create"):
@@ -50,7 +49,7 @@ class Pulse:
 
 
 class PulseReader:
-    """The gateway's end, for the server with process id ``pid``.
+    """A gateway's view of the pulse of the server with process id ``pid``.
 
     Raises:
         OSError: the server's process has ended, or cannot be seen from here.
@@ -63,12 +62,12 @@ class PulseReader:
             self._memory = mmap.mmap(file.fileno(), _FORM.size, access=mmap.ACCESS_READ)
 
     def read(self) -> Beat:
-        """The last beat. It may mix two beats, but only if the server is not stalled."""
+        """Read the latest values. A concurrent write may tear them, but then there is no stall."""
         return Beat(*_FORM.unpack(self._memory))
 
     def is_running(self) -> bool:
         """Whether the server's process is neither dead nor stopped by a signal or a debugger."""
-        import psutil  # most gateways never see a stall
+        import psutil  # imported late, since most gateways never see a stall
 
         halted = (
             psutil.STATUS_STOPPED,

@@ -68,7 +68,8 @@ def entries_at(address: str) -> list[Entry]:
 
     messages: Any = gcs_service_pb2  # protobuf generates its classes at import time
     services: Any = gcs_service_pb2_grpc
-    token = "" if authentication_utils.is_token_auth_enabled() else ray_token()  # else Ray sends it
+    # With token authentication enabled, Ray's channel sends the token itself.
+    token = "" if authentication_utils.is_token_auth_enabled() else ray_token()
     options: dict[str, Any] = {
         "timeout": SECONDS_MAX,
         "metadata": (("authorization", f"Bearer {token}"),) if token else (),
@@ -86,19 +87,19 @@ def entries_at(address: str) -> list[Entry]:
 
 
 def uses_tls() -> bool:
-    """Whether Ray encrypts what goes between hosts."""
+    """Whether Ray uses TLS between hosts."""
     return os.environ.get("RAY_USE_TLS", "0").lower() in ("1", "true")
 
 
 def _entry(value: bytes) -> Entry:
-    known = json.loads(value)  # a later version may say more
+    known = json.loads(value)  # a later version may add fields
     return Entry(known["address"], known["secret"], known.get("certificate", ""))
 
 
 def ray_token() -> str:
     """Ray's token of this user, as Ray itself looks for it; empty if tokens are switched off."""
     if (os.environ.get("RAY_AUTH_MODE") or "token").lower() != "token":
-        return ""  # files of earlier clusters may differ from host to host
+        return ""  # ignore token files left by earlier clusters, which may differ between hosts
     file = os.environ.get("RAY_AUTH_TOKEN_PATH") or "~/.ray/auth_token"
     try:
         return (

@@ -1,7 +1,8 @@
 """The refusals by which a server sends a gateway to the group that has a database.
 
-Each says that nothing was done. A gateway sends a request that begins something again
-(``gateway/cluster/locator.py``). The client of an open transaction gets the error, and retries.
+Each says that nothing was done. A gateway resends a request that does not belong to an open
+transaction (``gateway/cluster/locator.py``). The client of an open transaction gets the error, and
+retries.
 """
 
 from __future__ import annotations

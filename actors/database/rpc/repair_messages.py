@@ -23,7 +23,7 @@ class _Note(Struct, array_like=True, frozen=True):
 
 
 class BlocksWanted(_Note, tag=1, frozen=True):
-    """A request for blocks. The sender has the first ``offset`` bytes of the first one."""
+    """A request for blocks. The sender already has ``offset`` bytes of the first block."""
 
     question: int
     names: list[bytes]
@@ -31,7 +31,7 @@ class BlocksWanted(_Note, tag=1, frozen=True):
 
 
 class BlocksFound(_Note, tag=2, frozen=True):
-    """The first of the wanted blocks, in order; None where the sender has no good copy."""
+    """A prefix of the requested blocks, in order; None where the sender has no good copy."""
 
     question: int
     blocks: list[bytes | None]
@@ -47,7 +47,10 @@ class CheckpointWanted(_Note, tag=3, frozen=True):
 
 
 class CheckpointOffered(_Note, tag=4, frozen=True):
-    """The wanted databases that the sender has whole. ``top`` is empty until they are written."""
+    """Lists the requested databases that are undamaged on the sender.
+
+    ``top`` names the checkpoint's top block. It is empty until the checkpoint is written.
+    """
 
     question: int
     databases: list[int]

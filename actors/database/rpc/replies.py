@@ -24,12 +24,12 @@ class Status(IntEnum):
 
     DONE = 0  # all rows are here, and ``tail`` is the final summary
     MORE = 1  # the rows that were asked for are here, and there are more
-    PARTIAL = 2  # the reply is full before all rows that were asked for: ask for the rest
-    FAILED = 3  # ``head`` is a status code, ``body`` a message, ``tail`` openCypher's name of it
+    PARTIAL = 2  # the reply hit its size limit before the requested row count; ask for the rest
+    FAILED = 3  # ``head`` is a status code, ``body`` a message, ``tail`` the openCypher error name
     NOT_LEADER = 4  # ``index`` is the term of the server that says so
     OVERLOADED = 5
     ABSENT = 6  # to Outcome and Settle: the write was not committed, and never will be
-    FORGOTTEN = 7  # to Outcome and Settle: the write is too long ago to tell
+    FORGOTTEN = 7  # to Outcome and Settle: the write is too old for its outcome to be known
     LOST = 8  # the server has answered, but could not keep the answer
     DECLINED = 9  # by a reader, or to ``only_if_small``: another server is to run the statement
     ABORTED = 10  # unasked: the server has ended the open transaction with this id
@@ -38,7 +38,7 @@ class Status(IntEnum):
 
 
 SUCCESSES = frozenset((Status.DONE, Status.MORE, Status.PARTIAL))
-# After these, no other server is asked.
+# The final statuses: after one of these, the gateway asks no other server.
 ANSWERS = SUCCESSES | {Status.FAILED, Status.ABSENT, Status.FORGOTTEN}
 
 
@@ -48,11 +48,11 @@ class Reply(Struct, array_like=True, gc=False):
     id: int
     status: Status
     index: int = 0  # the log index of what was read or written, for a bookmark
-    rows: int = 0  # in ``body``
+    rows: int = 0  # the number of rows in ``body``
     head: bytes = b""  # the SUCCESS that answers RUN
     body: bytes = b""  # RECORD messages, or the PackStream value that was asked for
     tail: bytes = b""  # the SUCCESS that ends the result
-    attempt: int = 0  # the request's
+    attempt: int = 0  # copied from ``Request.attempt``
     reserved: bool = False  # a placeholder that keeps the positions of later fields
     committed: bool = False  # MORE, PARTIAL: the rows are those of a write that is committed
     stale: bool = False  # NOT_LEADER: the server's state is older than the read allows
@@ -60,7 +60,7 @@ class Reply(Struct, array_like=True, gc=False):
     database: str = ""  # to a Begin that has succeeded: the name of its database, never an alias
 
     def answering(self, request: Request) -> Reply:
-        """Address this reply to one sending of a request, and return it."""
+        """Tag this reply with the attempt number of ``request``, and return it."""
         self.attempt = request.attempt
         return self
 
@@ -73,5 +73,5 @@ class ReaderList(Struct, array_like=True):
 
 
 def lost_replies(replies: Iterable[Reply]) -> list[Reply]:
-    """Small replies in place of those that take too much memory to keep."""
+    """Make small LOST markers to replace replies that take too much memory to keep."""
     return [Reply(r.id, Status.LOST, attempt=r.attempt) for r in replies]

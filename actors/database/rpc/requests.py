@@ -1,7 +1,7 @@
 """The requests that a gateway sends to a server: one class for each kind.
 
 A class's ``tag`` and the names of its fields are its form on the wire (``codec.py``), so they never
-change. A reader skips the fields that it does not know, and gives those that are missing their
+change. A receiver skips the fields that it does not know, and gives those that are missing their
 defaults. A new field therefore needs a default under which the request means what it meant before.
 
 ``replies.py`` has the answers.
@@ -79,7 +79,7 @@ class Statement(Struct, omit_defaults=True, gc=False):
 
     query: str = ""
     parameters: bytes = b""  # a PackStream map
-    dialect: int = 0  # how values are written: a place in ``dialects.DIALECTS``
+    dialect: int = 0  # the encoding of values, as an index into ``dialects.DIALECTS``
     rows: int = -1  # how many rows the first reply may have; -1 means all
     qid: int = -1  # Bolt's number of the result in an explicit transaction, else -1
     # The notifications that the client has disabled (``bolt.notifications``).
@@ -97,8 +97,8 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
     """The fields that all requests have. The gateway fills them in when it sends a request."""
 
     id: int = 0  # rises with every request of a gateway, and is never used twice
-    # Each sending has a number of its own, which the reply repeats. Otherwise the late refusal of a
-    # deposed leader could pass for the answer of its successor.
+    # Each attempt to send the request has its own number, which the reply repeats. Otherwise a
+    # deposed leader's late refusal could be mistaken for the answer of its successor.
     attempt: int = 0
     term: int = 0  # the term in which the server must lead; 0 if it need not lead
     acknowledged: int = 0  # the gateway has answered its clients for all ids below this one
@@ -110,11 +110,11 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
     # For requests about one database: its name or alias. Empty means the user's home database.
     # Requests that continue a transaction are in that transaction's database.
     database: str = ""
-    group: int = 0  # the group to which it is sent, and which its bookmark is to name
+    group: int = 0  # the Raft group that receives the request, and that its bookmark will name
 
     @property
     def size(self) -> int:
-        """About how many bytes the request holds beyond its numbers."""
+        """The approximate size in bytes of the request's variable-length data."""
         return 0
 
 
@@ -149,7 +149,8 @@ class Begin(StateRequest, kw_only=True, tag=1):
     autocommit: bool = False  # the transaction is committed when the statement has run
     serializable: bool = False  # see ``execution/isolation/recording.py``
     idempotency_key: bytes = b""  # at most one transaction with this key is ever committed
-    metadata: bytes = b""  # the client's own, for the change log: a PackStream map
+    # The client's transaction metadata as a PackStream map, for the change log.
+    metadata: bytes = b""
     client_address: str = ""  # both ends of the client's connection, for the change log
     gateway_address: str = ""
     only_if_small: bool = False  # the server answers DECLINED if the statement may take long
@@ -237,9 +238,10 @@ class Settle(Request, kw_only=True, tag=10):
 class ReadPart(_WithStatement, kw_only=True, tag=11):
     """Read one of several parts of a result, in the state of an open transaction.
 
-    The transaction may belong to another gateway. With ``for_reader``, its server only checks the
-    request, and answers DECLINED with the index of that state, the name of its database, and as
-    ``rows`` that database's number. A reader takes these as ``index``, ``database`` and ``number``.
+    The transaction may belong to another gateway. With ``for_reader``, the server only checks the
+    request, and answers DECLINED. That reply has the snapshot's log index in ``index``, the
+    database's name in ``database``, and its number in ``rows``. The request to a reader then
+    carries these as ``index``, ``database`` and ``number``.
     """
 
     gateway: int
@@ -256,7 +258,7 @@ class ShowTransactions(Request, tag=12):
 
 
 class Terminate(Request, kw_only=True, tag=13):
-    """End transactions by their names. The reply maps each name to what came of it."""
+    """Terminate transactions by their ids. The reply maps each id to its outcome."""
 
     names: list[str]
 
@@ -279,13 +281,13 @@ class StorageInfo(Request, tag=21):
 
 
 class FreeMemory(Request, tag=28):
-    """Have a server return the memory that it does not use. It answers when it has."""
+    """Have a server release its unused memory. The reply comes when that is done."""
 
 
 class EraseDeletedData(Request, kw_only=True, tag=29):
     """Have a server erase what was deleted up to log index ``after``, or later, from its files.
 
-    The reply has the index of a clean checkpoint, and the rows of what may still hold values.
+    The reply has the index of a clean checkpoint, and the places that may still hold deleted data.
     """
 
     only: str = ""  # the one database whose graph is rewritten; empty for all
@@ -324,14 +326,14 @@ class Vouch(Request, kw_only=True, tag=24):
 
 
 class WatchReaders(Request, tag=25):
-    """Have a server on this machine name its readers from now on, by ``Status.READERS``."""
+    """Subscribe to the list of a local server's readers, which comes as ``Status.READERS``."""
 
 
 # --- Databases ------------------------------------------------------------------------------------
 
 
 class FindDatabase(StateRequest, tag=37):
-    """Resolve ``database`` as Begin would, and fail as that would.
+    """Resolve ``database`` as ``Begin`` would, with the same errors.
 
     The reply's value is the one record, as ``directory.encode_records`` writes it.
     """
@@ -345,7 +347,7 @@ class ShowDatabases(StateRequest, kw_only=True, tag=38):
     """
 
     names: list[str] | None = None  # an empty name stands for the home database
-    for_aliases: bool = False  # the privilege SHOW ALIAS counts, if it is granted or denied
+    for_aliases: bool = False  # whether a grant or denial of SHOW ALIAS applies to this request
 
 
 class ShowBranches(StateRequest, kw_only=True, tag=45):
@@ -438,7 +440,7 @@ class ShowUsers(StateRequest, kw_only=True, tag=41):
 
     with_hashes: bool = False
     wanted: str = "users"  # or "roles", "members" (roles and users), or "privileges"
-    # Whose privileges are wanted; with neither, those of all roles.
+    # The users or roles whose privileges are listed. If both are empty, all roles are.
     users: list[str] = []
     roles: list[str] = []
 
@@ -489,7 +491,7 @@ class ReadCopy(StateRequest, kw_only=True, tag=62):
 
 
 class TakeCopy(Request, kw_only=True, tag=63):
-    """Ask a further group to commit a ``SharedStateDelta``.
+    """Ask a group other than the first to commit a ``SharedStateDelta``.
 
     The reply has a body only if the delta did not apply.
     """
@@ -516,7 +518,8 @@ class MoveStep(Request, kw_only=True, tag=70):
         return len(self.step)
 
 
-# These may change what all groups share. The reply's ``head`` says so (``groups/status.py``).
+# The requests that may change the state shared by all groups. The reply's ``head`` reports such a
+# change (``groups/status.py``).
 SHARED_CHANGES = (ChangeDatabases, ChangeOwnPassword, ChangeUsers, Register, Restore, SetLanguage)
 
 

@@ -34,8 +34,9 @@ __all__ = ["FOREIGN", "LOST", "OUTDATED", "REMOVED", "Transport"]
 LOOK_AGAIN_SECONDS = 0.5
 # The interval at which expired undelivered replies are dropped.
 SWEEP_SECONDS = 10.0
-# Replies that wait for a gateway; see ``_Kept``. After a long partition gRPC lets two minutes pass
-# between two attempts to connect, so one direction may heal that much later than the other.
+# The limits on replies buffered for an unreachable gateway (``_Kept``). After a long partition gRPC
+# lets two minutes pass between two attempts to connect, so one direction may heal that much later
+# than the other.
 KEPT_SECONDS = 180.0
 KEPT_BYTES_MAX = 16 * 2**20
 
@@ -91,8 +92,8 @@ def _size(reply: Reply) -> int:
 class Transport:
     """Sends a server's messages to peers and gateways, and notices when they end.
 
-    Any thread may call ``send``, ``reply`` and ``announce``. Unless it ``dials``, it opens no
-    channel to other servers. Gateways choose for themselves.
+    Any thread may call ``send``, ``reply`` and ``announce``. The transport opens channels to other
+    servers only if ``dials`` is True. Gateways decide for themselves whether to open one.
     """
 
     def __init__(
@@ -107,7 +108,8 @@ class Transport:
         dials: bool = True,
         group: int = 0,
     ) -> None:
-        # The last argument of calls to gateways. Gateways of 0.5.0 know one group, and take none.
+        # The group number, as an optional last argument of calls to gateways. It is omitted for the
+        # first group, because gateways of 0.5.0 do not accept it.
         self._group = (group,) if group else ()
         self._server_id = server_id
         self._on_down = on_down
@@ -122,7 +124,8 @@ class Transport:
         self._kept = _Kept()
         self._watches: dict[Future[Any], Introduction] = {}
         self._looks: dict[Future[Any], Introduction] = {}  # pending probes of unreachable peers
-        self._ended_calls: queue.SimpleQueue[Future[Any]] = queue.SimpleQueue()  # of both
+        # The completed calls of ``_watches`` and ``_looks``.
+        self._ended_calls: queue.SimpleQueue[Future[Any]] = queue.SimpleQueue()
         # When to probe each unreachable peer.
         self._out_of_sight: list[tuple[float, Introduction]] = []
         self._lock = threading.Lock()

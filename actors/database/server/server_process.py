@@ -1,5 +1,4 @@
-"""The process of a Raft server: threads around ``RaftServer``, its data directory and its
-transport.
+"""The process of a Raft server: its threads, data directory and transport around ``RaftServer``.
 
 A thread watches the peers' ``watch`` calls: when a peer's process dies the core is told at once
 (``PeerDown``), which is much faster than an election time-out.

@@ -53,9 +53,7 @@ class KeptViews:
         self._waits: list[tuple[int, int, _Then, float]] = []
 
     def at(self, database: ServerDatabase, index: int) -> View | None:
-        """The view at an applied index, if it is the leader's current view or was kept; else
-        None.
-        """
+        """The view at an applied index, if it is current on a leader or was kept; else None."""
         replica, view = self._replica(), database.leader_view
         if view is not None and min(view.index, replica.unchanged_since(database)) <= index:
             return view

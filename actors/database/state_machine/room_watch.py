@@ -241,9 +241,7 @@ class RoomWatch:
         return growth
 
     def has_disk_reserve(self, size_bytes: int = 0) -> bool:
-        """Whether this leader and a majority have the disk space to log a write that frees
-        space.
-        """
+        """Whether this leader and a majority have the disk space to log a deletion or a drop."""
         least = limits.DISK_FREE_BYTES_MIN // _LAST_DISK_PARTS + size_bytes
         short = [room for _, room in self._voters() if room.disk_free < least]
         has_room = self._own.disk_free >= least and 2 * len(short) < len(self._host.voters())

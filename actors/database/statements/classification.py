@@ -47,9 +47,9 @@ __all__ = [
     "use_clauses",
 ]
 
-# A gateway parses commands in its event loop, which this keeps short.
+# The length limit of a command. A gateway parses commands in its event loop, which must not stall.
 COMMAND_CHARS_MAX: Final = 256 * 1024
-# The queries that are remembered take 16 MiB at most.
+# The limits of the cache of classified queries, which keep it within 16 MiB.
 QUERIES_MAX: Final = 4_096
 QUERY_CHARS_MAX: Final = 2_048
 
@@ -121,7 +121,7 @@ def use_clauses(text: str) -> UseClauses | None:
 
 
 def rules_of(command: Command) -> tuple[StatementRule, ...]:
-    """The rule of a command, or those of its calls; none for a wrong command or a query."""
+    """The rule of a command, or those of its procedure calls; none for invalid text or a query."""
     action = command.action
     if isinstance(action, ProcedureCalls):
         return tuple(PROCEDURE_RULES[call.name.lower()] for call in action.calls)
@@ -142,7 +142,7 @@ def runs_on_system(text: str) -> bool:
 def database_of_triggers(text: str, parameters: Callable[[], Mapping[str, Any]]) -> str:
     """The database that a statement names in its first call of ``apoc.trigger``; empty for none.
 
-    Neo4j wants such calls in the database ``system``, and here they run where the triggers are.
+    Neo4j requires such calls in the database ``system``. Here they run in the named database.
     """
     if "apoc.trigger." not in text or len(text) > COMMAND_CHARS_MAX:
         return ""
@@ -163,7 +163,7 @@ def database_of_triggers(text: str, parameters: Callable[[], Mapping[str, Any]])
 
 
 def transaction_use(text: str) -> TransactionUse:
-    """Return which transactions a statement needs. A wrong one fails in any of them."""
+    """Classify how a statement uses transactions. An invalid one fails whatever the result."""
     if (command := classify(text)) is not None:
         is_query = isinstance(command.action, (QueryWithTables, TransactionControl))
         return TransactionUse.SHARED if is_query else TransactionUse.OWN

@@ -1,4 +1,4 @@
-"""Guesses from its keywords whether a statement writes, for whoever has not parsed it."""
+"""Guesses from its keywords whether a statement writes, without parsing it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _WRITING: Final = re.compile(
 
 
 def may_write(query: str) -> bool:
-    """Whether a text has a keyword that writes. A wrong guess must cost nothing but time."""
+    """Whether a query has a writing keyword. Use this only where a wrong guess just costs time."""
     return _has_keyword(query[:CHARS_MAX])
 
 

@@ -20,5 +20,5 @@ _TEXTS = {
 
 
 def refusal_text(refused: str) -> str:
-    """The cause and remedy for a value of ``refused_writes``, also of a newer version."""
+    """The cause and remedy for a value of ``refused_writes``; generic for an unknown value."""
     return _TEXTS.get(refused, "Writes are refused.")

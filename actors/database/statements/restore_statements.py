@@ -65,8 +65,8 @@ __all__ = [
 @dataclass(frozen=True, slots=True)
 class BeginRestore:
     size: int  # the size of the whole file
-    replace: bool  # whether there may be a graph already
-    blocks: str | None = None  # the UUID of a graph that is offered as blocks, or empty for none
+    replace: bool  # whether an existing graph may be overwritten
+    blocks: str | None = None  # set if the graph comes as blocks: its UUID, or "" if it has none
     branches: tuple[DatabaseRecord, ...] = ()
     follows: bool = False
 
@@ -91,7 +91,7 @@ class StandbyStatus:
 
 @dataclass(frozen=True, slots=True)
 class DenialsWanted:
-    """A standby's question for the denials of its source."""
+    """A standby's request for the DENY privileges of its source cluster."""
 
 
 @dataclass(frozen=True, slots=True)

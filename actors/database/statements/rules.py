@@ -49,8 +49,8 @@ class OpenTo(Enum):
 class InTransaction(Enum):
     """How a command behaves in an explicit transaction."""
 
-    RUNS = auto()  # at once, and a rollback does not undo it
-    DEFERRED = auto()  # until COMMIT; it must be the only change of its transaction
+    RUNS = auto()  # runs at once, and a rollback does not undo it
+    DEFERRED = auto()  # runs at COMMIT, and must be the only change of its transaction
     REFUSED = auto()
 
 
@@ -67,7 +67,7 @@ class StatementRule:
     transaction: InTransaction = InTransaction.RUNS
     read_mode: bool = True  # whether the command may run in read access mode
     audited: bool = False  # whether the audit log notes it when it succeeds
-    event: str = ""  # its name in the audit log, if that is not its first keywords
+    event: str = ""  # the command's name in the audit log; by default its first keywords
 
 
 def _change(
@@ -79,7 +79,7 @@ def _change(
 _ALONE: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.REFUSED)
 _DEFERRED: Final = _change(ExecutedBy.LEADER, Right.ADMINISTER, InTransaction.DEFERRED)
 _OF_SERVERS: Final = replace(_ALONE, need=_P.SERVER_MANAGEMENT)
-_RESTORES: Final = replace(_ALONE, need=_P.DROP_DATABASE)  # and CREATE DATABASE
+_RESTORES: Final = replace(_ALONE, need=_P.DROP_DATABASE)  # also needs CREATE DATABASE
 _FOR_ADMINISTRATORS: Final = StatementRule(ExecutedBy.LEADER, Right.ADMINISTER)
 _ABOUT_ONESELF: Final = StatementRule(ExecutedBy.ONE_SERVER, OpenTo.USER)
 _FOR_EVERYBODY: Final = StatementRule(ExecutedBy.GATEWAY, OpenTo.USER)
@@ -114,7 +114,7 @@ RULES: Final[Mapping[type[c.Action], StatementRule]] = {
     c.DropUser: replace(_DEFERRED, need=_P.DROP_USER),
     c.GrantRoles: replace(_DEFERRED, need=_P.ASSIGN_ROLE),
     c.RevokeRoles: replace(_DEFERRED, need=_P.REMOVE_ROLE),
-    c.SetRoles: replace(_DEFERRED, need=_P.ASSIGN_ROLE),  # and REMOVE ROLE
+    c.SetRoles: replace(_DEFERRED, need=_P.ASSIGN_ROLE),  # also needs REMOVE ROLE
     c.CreateRole: replace(_DEFERRED, need=_P.CREATE_ROLE),
     c.RenameRole: replace(_DEFERRED, need=_P.RENAME_ROLE),
     c.DropRole: replace(_DEFERRED, need=_P.DROP_ROLE),
@@ -126,7 +126,7 @@ RULES: Final[Mapping[type[c.Action], StatementRule]] = {
     c.ShowUserCommands: replace(_FOR_ADMINISTRATORS, audited=True, event="SHOW USERS AS COMMANDS"),
     c.ShowRoles: StatementRule(ExecutedBy.LEADER, _P.SHOW_ROLE),
     c.ShowPrivileges: StatementRule(ExecutedBy.LEADER, _P.SHOW_PRIVILEGE),
-    c.ShowMembers: StatementRule(ExecutedBy.LEADER, _P.SHOW_ROLE),  # and SHOW USER
+    c.ShowMembers: StatementRule(ExecutedBy.LEADER, _P.SHOW_ROLE),  # also needs SHOW USER
     c.ShowPrivilegesFor: StatementRule(ExecutedBy.LEADER, _P.SHOW_PRIVILEGE),
     c.ShowCurrentUser: _ABOUT_ONESELF,
     c.ShowOwnRoles: _ABOUT_ONESELF,
@@ -155,12 +155,13 @@ RULES: Final[Mapping[type[c.Action], StatementRule]] = {
     c.CreateBranch: replace(_DEFERRED, need=_P.BRANCH),
     c.ResetBranch: replace(_DEFERRED, need=_P.BRANCH),
     c.DropBranch: replace(_DEFERRED, need=_P.BRANCH),
-    c.MergeBranch: replace(_DEFERRED, need=_P.BRANCH),  # and the privileges for its changes
+    # A merge also needs the privileges for the changes that it makes.
+    c.MergeBranch: replace(_DEFERRED, need=_P.BRANCH),
     c.ShowBranchConflicts: StatementRule(ExecutedBy.LEADER, Right.READ),
     c.ShowBranches: StatementRule(ExecutedBy.LEADER, OpenTo.USER),
     c.ShowPast: StatementRule(ExecutedBy.LEADER, OpenTo.USER),
     c.ErasePast: replace(_DEFERRED, need=_P.ALTER_DATABASE),
-    c.ResetDatabase: replace(_DEFERRED, need=_P.DROP_DATABASE),  # and CREATE DATABASE
+    c.ResetDatabase: replace(_DEFERRED, need=_P.DROP_DATABASE),  # also needs CREATE DATABASE
     c.BackupDatabase: StatementRule(
         ExecutedBy.SESSION, _P.BACKUP, InTransaction.REFUSED, audited=True
     ),

@@ -34,7 +34,7 @@ ROW = (
     "username",
     "job",  # for gds.listProgress: id, name and progress, or None
     "database",
-    "details",  # whose locks it waits for, or None
+    "details",  # the transactions whose locks this one waits for, or None
 )
 
 

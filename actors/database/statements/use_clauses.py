@@ -29,9 +29,10 @@ _NOT_A_LINE_END: Final = re.compile(r"[^\r\n]")
 class UseClauses:
     """The parsed USE clauses of one statement."""
 
-    text: str  # the statement with blanks in their place
-    names: tuple[str, ...]  # in lower case, each once
-    partial: bool  # a part of the statement has no such clause, and uses the session's database
+    text: str  # the statement with its USE clauses replaced by spaces
+    names: tuple[str, ...]  # the distinct database names, in lower case
+    # Whether some part of the statement has no USE, and so uses the session's database.
+    partial: bool
 
 
 def find_use_clauses(text: str) -> UseClauses | None:

@@ -95,7 +95,8 @@ _WITH_MANIFEST: Final = {DATABASES: 4, BLOCKS: 5}
 
 _NUMBER: Final = struct.Struct("<q")
 _DIRECTORY, _BLOCKS, _MANIFEST = -1, -2, -3
-_BASES: Final = 2**32  # the sections of a base have its branch's number plus this
+# The section number of a branch's base is the branch's number plus this offset.
+_BASES: Final = 2**32
 _GRAPH: Final = struct.Struct(f"<{DIGEST_BYTES}s16s")
 _SECTION_BYTES: Final = 2**20
 
@@ -139,7 +140,7 @@ class DatabasesHead(BackupHead):
     """
 
     format: int = DATABASES
-    databases: int = 1  # how many
+    databases: int = 1  # the number of databases in the backup
     only: str = ""  # the database that was chosen; empty if the backup has all of its cluster
 
     @property
@@ -156,7 +157,7 @@ class BlocksHead(DatabasesHead):
 
 @dataclass(frozen=True, slots=True)
 class BlockList:
-    """A graph in a file of format 3."""
+    """One graph in a backup of format 3, given as the list of its blocks."""
 
     digest: str
     uuid: str
@@ -176,12 +177,13 @@ class BackupContents:
     directory: DatabaseDirectory
     # The size of each graph's file of format 1, by the number of its database.
     sizes: Mapping[int, int]
-    lists: Mapping[int, BlockList] = field(default_factory=dict)  # in place of such files
+    # The block list of each graph by database number, in formats 3 and 5.
+    lists: Mapping[int, BlockList] = field(default_factory=dict)
     manifest: Manifest | None = None
 
     @property
     def groups(self) -> tuple[GroupState, ...]:
-        """The instants of the cluster's groups; empty if it had only one."""
+        """The log position of each Raft group in the backup; empty if there was only one group."""
         return self.manifest.groups if self.manifest else ()
 
     @property
@@ -193,7 +195,10 @@ class BackupContents:
 
     @property
     def chosen(self) -> DatabaseRecord | None:
-        """The database that was saved alone. The head's index is in the log of its group."""
+        """The database of a single-database backup; otherwise None.
+
+        The index in such a backup's head refers to the log of that database's group.
+        """
         is_alone = isinstance(self.head, DatabasesHead) and self.head.only
         return next(iter(self.directory), None) if is_alone else None
 
@@ -230,7 +235,7 @@ def write_databases(
     only: str = "",
     manifest: Manifest | None = None,
 ) -> Iterator[bytes]:
-    """Yield the bytes of a file of format 2 or 4. No two graphs are asked for at a time."""
+    """Yield the bytes of a file of format 2 or 4. Graphs are opened one at a time."""
     fields = _head_fields(directory, graph_of, place, digest)
     head = DatabasesHead(**fields, created=created, only=only)
     records = graph_records(directory, manifest)
@@ -280,7 +285,7 @@ def as_part(
     graph_of: Callable[[DatabaseRecord], Root],
     place: LogPlace,
 ) -> Manifest:
-    """The manifest for one group's part of a backup, which has ``saved`` of its ``directory``."""
+    """The manifest for one group's part of a backup, which holds the databases ``saved``."""
     roots = ((record.number, graph_of(record)) for record in saved)
     counts = {number: (root.node_count, root.relationship_count) for number, root in roots}
     state = GroupState(

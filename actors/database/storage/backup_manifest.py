@@ -44,14 +44,16 @@ class GroupState(Struct, frozen=True):
     cluster_id: str  # the id in the group's log
     index: int
     term: int
-    # The group's encoded directory. A joined backup has only the records that differ from its own
-    # directory's, and the numbers of those that the group did not know.
+    # The group's encoded directory of databases. Once the groups' parts are joined into one backup,
+    # this holds only the records that differ from the backup's directory, and ``unknown`` lists the
+    # databases that the group did not know.
     directory: str
     unknown: tuple[int, ...] = ()
-    counts: dict[int, tuple[int, int]] = {}  # nodes and relationships by database, until joined
+    # (nodes, relationships) by database number; emptied when the groups' parts are joined.
+    counts: dict[int, tuple[int, int]] = {}
 
     def relative_to(self, joined: DatabaseDirectory) -> GroupState:
-        """This state as a backup with the directory ``joined`` stores it."""
+        """Reduce this state to its differences from ``joined``, the whole backup's directory."""
         own = DatabaseDirectory.decode(self.directory)
 
         def differs(record: DatabaseRecord) -> bool:
@@ -74,7 +76,7 @@ class GroupState(Struct, frozen=True):
 class Manifest(Struct, frozen=True):
     """A backup's metadata. Readers skip the fields that they do not know."""
 
-    # The cluster that made the backup; unlike the id in the header, no restore keeps it.
+    # The cluster that made the backup. Unlike the id in the header, it does not survive a restore.
     cluster_id: str
     holds: BackupRequest
     access: str  # all users and roles, or else only the denials (``auth/saved_access.py``)

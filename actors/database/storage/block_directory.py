@@ -33,8 +33,8 @@ class CheckpointDraft:
 
     base: Checkpoint
     file: BlockWriter
-    lasting: FileSeries  # for the leaves of the files that it empties
-    prepared: FileSeries | None  # finished files, whose blocks it need not write
+    lasting: FileSeries  # receives the leaf blocks that are moved out of emptied files
+    prepared: FileSeries | None  # files written beforehand, whose blocks the checkpoint can reuse
     links: list[int] = field(default_factory=list)  # the new numbers of old files
 
 
@@ -74,12 +74,12 @@ class BlockDirectory:
             if file.loss and not may_lack:
                 raise CorruptionError(f"its file {file.loss}")
             files[number] = self._open[number] = file
-        with self._lock:  # a missing file keeps its number
+        with self._lock:  # never reuse the number of a listed file, even if that file is missing
             self._next_number = max(self._next_number, max(files, default=0) + 1)
         return Checkpoint(manifest, files)
 
     def note_losses(self) -> None:
-        """Note the blocks in the missing parts of the base's files as damaged."""
+        """Mark as damaged the newest checkpoint's blocks that lie in missing or truncated files."""
         base, damage = self.base, self.damage
         for number, file in base.files.items():
             for name, _, offset, size, *_ in base.table.rows(number).tolist() if file.loss else ():
@@ -91,7 +91,7 @@ class BlockDirectory:
             return self._base_name, self.base
 
     def has_old_files_open(self) -> bool:
-        """Whether something still refers to a file that the base does not use."""
+        """Whether a file that the newest checkpoint does not use is still open."""
         with self._lock:
             return any(number not in self.base.files for number in self._open)
 
@@ -115,7 +115,8 @@ class BlockDirectory:
             log.critical("a damaged block was read from its spare", reason=what)
             damage.mend(name, copy)
             return copy
-        if place == base.manifest.settled:  # no other server has these rows
+        # This block holds the block table, of which no other server has a copy.
+        if place == base.manifest.settled:
             damage.keeper.on_damage(what)
         if (row := base.table.get(name)) is not None and row.place != place:
             return base.read_at(row.place)
@@ -137,7 +138,7 @@ class BlockDirectory:
         self.correct(place[0] for place in places if not self.base.files[place[1]].is_sound(place))
 
     def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
-        """Take a block that is at hand as a good copy, if the stored one is damaged."""
+        """Use ``data()`` to repair the block ``name``, if its stored copy is damaged."""
         base = self.base
         row = base.table.get(name)
         if row is not None and not base.files[row.file].is_sound(row.place):
@@ -193,7 +194,7 @@ class BlockDirectory:
             return series
 
     def prepare(self, series: FileSeries) -> None:
-        """Let the checkpoints that begin before ``end_series`` take a finished series' files."""
+        """Offer a finished series' files to the checkpoints that begin before ``end_series``."""
         with self._lock:
             if series in self._series:
                 self._prepared = series
@@ -211,7 +212,8 @@ class BlockDirectory:
         No draft begins or ends between the two scans, so one of them finds each file in use.
         """
         with self._lock:
-            present = set(self._numbers())  # first, because a series may begin a file meanwhile
+            # List the files first, because a series may create another one meanwhile.
+            present = set(self._numbers())
             used = {n for draft in self._drafts for n in (draft.file.number, *draft.links)}
             for series in (*self._series, *(draft.prepared for draft in self._drafts)):
                 used.update(series.numbers if series else ())

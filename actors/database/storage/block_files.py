@@ -29,8 +29,8 @@ __all__ = [
 ]
 
 ALIGNMENT = 16
-# A file is synced each time that it has grown by this: the log's own syncs, on the same disk, must
-# not wait for the whole of it.
+# A block file is synced whenever it has grown by this many bytes, so that the log's syncs on the
+# same disk never wait for a whole file.
 SYNC_BYTES = 8 * 2**20
 # Small blocks are written, and read back, in portions of this size. Each system call lets go of the
 # interpreter's lock, and a busy server takes milliseconds to return it.
@@ -94,20 +94,23 @@ class BlockFile:
             self._file, self.loss = _MissingFile(), f"{path} is missing"
         self._on_bad_block = on_bad_block
         self._is_verified = is_verified
-        self._verified: set[int] = set()  # offsets
-        self._viewed: set[int] = set()  # likewise
+        self._verified: set[int] = set()  # the offsets of the blocks whose checksums were verified
+        # The offsets of the blocks whose mapped bytes were handed out.
+        self._viewed: set[int] = set()
         self.present_bytes = len(self._file.view)
         self.size = length
-        self.is_left = False  # its blocks are moving to newer files
-        self.unreachable: Sequence[range] = ()  # the bytes that were dead when it was renumbered
+        self.is_left = False  # whether this file's blocks are moving to newer files
+        # The byte ranges that held no live block when the file was renumbered (``holes.py``).
+        self.unreachable: Sequence[range] = ()
 
     def linked(self, disk: Disk, path: str) -> BlockFile | None:
-        """Give the file a second name, and open it under that. None if it cannot get holes."""
+        """Hard-link the file at ``path`` and open the link; None if holes cannot be punched."""
         if self.loss or not disk.link(self.path, path):
             return None
         file = BlockFile(disk, path, self.size, self._on_bad_block, is_verified=self._is_verified)
         file._verified = self._verified.copy()
-        return None if file.loss else file  # a lock of another process may exclude the new name
+        # Opening the link may have failed because of another process's lock.
+        return None if file.loss else file
 
     def read_bytes(self, offset: int, size: int) -> bytes:
         """Read bytes without verifying them. Raises ``OSError``."""
@@ -122,7 +125,8 @@ class BlockFile:
         if not self.has_verified(offset):
             data = self.read(place)
             if offset not in self._verified:
-                return memoryview(data)  # a good copy from elsewhere
+                # The stored block is damaged, and ``data`` is an intact copy.
+                return memoryview(data)
         self._viewed.add(offset)
         return self._file.view[offset : offset + size]
 

@@ -7,8 +7,9 @@ and which many checkpoints share::
     keys  i64 for each row, ascending: the first bytes of its name
     rows  a ``ROW`` for each key
 
-The *recent* rows override them, and each manifest repeats those. When the manifests have repeated
-as many rows as are settled, all rows are settled anew. That at most doubles the work.
+The *recent* rows override the settled ones, and every manifest contains all recent rows. Once the
+manifests have together written as many rows as are settled, both levels are merged into a new
+settled block. That at most doubles the work.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["ROW", "BlockTable", "Row", "Settled", "decode_rows", "encode_rows"]
 
-# Rows are not settled before manifests have repeated this many of them.
+# Recent rows are merged into the shared table only after manifests have written this many in total.
 REPEATED_ROWS_MIN = 2_048
 
 ROW = np.dtype(
@@ -75,7 +76,10 @@ def decode_rows(data: bytes) -> dict[bytes, Row]:
 
 
 class Settled:
-    """The settled rows, which are the bytes ``data`` of the block at ``place``."""
+    """The sorted level of the block table, which checkpoints share.
+
+    ``data`` holds the bytes of its block, which is stored at ``place``.
+    """
 
     def __init__(self, place: Place | None = None, data: bytes | memoryview = b"") -> None:
         self.place = place
@@ -174,7 +178,7 @@ class BlockTable:
         return np.concatenate([settled[is_kept], np.array(recent, ROW)])
 
     def finish(self, add: Callable[[bytes, bytes], Place], *, must_settle: bool = False) -> None:
-        """End the changes for a checkpoint, and settle the rows if that is due.
+        """Finish a checkpoint's table, and merge its recent rows into the sorted level if due.
 
         ``add`` stores a block, given its name and bytes.
         """

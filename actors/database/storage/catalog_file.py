@@ -1,4 +1,4 @@
-"""A host's copy of the catalog of groups, from which it starts them without any other host.
+"""A host's local copy of the group catalog, which lets it start its groups without other hosts.
 
 The host's server of the first group writes the file. The supervisor and the gateway read it.
 """
@@ -24,7 +24,7 @@ _NAME = "groups.json"
 
 
 def stored_catalog(directory: Path) -> Catalog:
-    """The catalog in a server's directory. A damaged one counts as none, until it comes again."""
+    """The catalog in a server's directory. A missing or damaged file yields ``NO_GROUPS``."""
     try:
         return Catalog.decode((directory / _NAME).read_bytes())
     except (OSError, DecodeError, UnicodeError):
@@ -37,7 +37,7 @@ class CatalogFile:
     def __init__(self, directory: DataDirectory) -> None:
         self._directory = directory
         self._lock = threading.Lock()
-        self._reported: set[Path] = set()  # the directories whose failed removal is in the log
+        self._reported: set[Path] = set()  # the directories whose failed removal has been logged
         self.catalog = stored_catalog(directory.path)
 
     def keep(self, catalog: Catalog) -> None:

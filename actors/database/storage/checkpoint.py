@@ -50,8 +50,8 @@ class CheckpointManifest:
     top: bytes = b""
     settled: Place | None = None
     size: int = 0
-    lengths: Mapping[int, int] = field(default_factory=dict)  # by the number of the file
-    used: Mapping[int, int] = field(default_factory=dict)  # likewise
+    lengths: Mapping[int, int] = field(default_factory=dict)  # each file's length, by file number
+    used: Mapping[int, int] = field(default_factory=dict)  # each file's live bytes, by file number
     recent: Mapping[bytes, Row] = field(default_factory=dict)
 
     @staticmethod
@@ -95,7 +95,7 @@ class Checkpoint:
         self, manifest: CheckpointManifest, files: Files, shared: Shared | None = None
     ) -> None:
         self.manifest = manifest
-        # With this, the forks of one graph share their equal parts in memory, too.
+        # Lets the forks of one graph share their identical parts in memory, as they do on disk.
         self.shared = Shared() if shared is None else shared
         self.files = {number: files[number] for number in manifest.lengths}
 
@@ -108,7 +108,7 @@ class Checkpoint:
         return self.manifest.table(self.map_settled())
 
     def map_settled(self) -> Settled:
-        """The settled rows of the table, as they lie in their file."""
+        """Map the sorted level of the block table from its file."""
         place = self.manifest.settled
         return Settled() if place is None else Settled(place, self.files[place[1]].view(place))
 
@@ -141,7 +141,7 @@ class Checkpoint:
 class StoredGraph:
     """A graph in a checkpoint's files (``roots.StoredRoot``), known by the name of its top block.
 
-    A later checkpoint that is given the graph takes it over, so that it keeps no old files open.
+    A later checkpoint that includes this graph updates ``checkpoint``, so old files can be closed.
     """
 
     __slots__ = ("checkpoint", "top")

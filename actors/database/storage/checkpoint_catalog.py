@@ -41,7 +41,8 @@ class CheckpointCatalog:
     """The top block of a checkpoint, with its pages."""
 
     top: bytes = b""
-    graph_pages: Mapping[int, _GraphPage] = field(default_factory=dict)  # by their ranges
+    # Keyed by ``graph number // _NUMBERS_PER_PAGE``.
+    graph_pages: Mapping[int, _GraphPage] = field(default_factory=dict)
     database_pages: Sequence[_DatabasePage] = ()
 
     @staticmethod
@@ -76,7 +77,7 @@ class CheckpointCatalog:
     def changed(
         self, tops: Mapping[int, bytes | None], databases: Iterable[Mapping[Any, Any]], sink: Sink
     ) -> CheckpointCatalog:
-        """The catalog that follows this one. ``sink`` has this one's blocks, and gets the others.
+        """Build the next catalog, and write its new blocks to ``sink``, which has the old ones.
 
         Args:
             tops: the graphs that differ; None removes one.

@@ -105,7 +105,10 @@ def _kept_places(rows: list[Row], base: Checkpoint, blocks: BlockDirectory) -> d
 
 
 class BlockReceiver:
-    """Writes the blocks of ``manifest`` that ``base`` lacks. Its file ends at ``offset``."""
+    """Receives and writes the blocks of ``manifest`` that the checkpoint ``base`` lacks.
+
+    ``offset`` is the position in the transfer at which the manifest's file ends.
+    """
 
     def __init__(
         self,
@@ -119,7 +122,7 @@ class BlockReceiver:
         self._manifest = manifest
         self._base = base
         self._file = file
-        self._table = BlockTable()  # with the places on this disk
+        self._table = BlockTable()  # records where each block is stored on this server
         self._lacking: deque[_Lacking] = deque()
         self._block = bytearray()  # the bytes received of the first lacking block
         self._end = offset

@@ -1,4 +1,4 @@
-"""Writes the blocks of a checkpoint: those that the one before lacks, and those that are merged.
+"""Writes a checkpoint's new blocks, and the blocks that it moves out of old files.
 
 The live blocks are found by counting references, which visits only the directories that are new or
 no longer used. So an unchanged graph costs nothing, and neither do the blocks that graphs share.
@@ -81,11 +81,13 @@ class CheckpointWriter(MendingSink):
         self._rest = rest
         self._table = base.table.copy()
         self._added = dict(draft.prepared.places) if draft.prepared else {}
-        self._copied: set[bytes] = set()  # directories of other checkpoints
-        self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
-        # The given graphs whose top block is unchanged here.
+        # The directory blocks already copied from other checkpoints.
+        self._copied: set[bytes] = set()
+        self._looked_at = -SYNC_BYTES  # the file's size at the last check for free disk space
+        # The stored graphs that this checkpoint includes unchanged.
         self.taken_over: list[StoredGraph] = []
-        self.mended: Mapping[bytes, bytes | memoryview] = {}  # good copies, which are written
+        # The intact copies of damaged blocks that this checkpoint writes.
+        self.mended: Mapping[bytes, bytes | memoryview] = {}
 
     def keep(self, name: bytes) -> bool:
         return name in self._added or self._base.table.get(name) is not None
@@ -148,7 +150,7 @@ class CheckpointWriter(MendingSink):
             CheckpointManifest.of(catalog.top, table, files), files, base.shared
         )
         if table.settled is not base.table.settled:
-            table.settled = checkpoint.map_settled()  # in place of the copy in memory
+            table.settled = checkpoint.map_settled()  # replace the in-memory copy by the mapped one
         checkpoint.table, checkpoint.catalog = table, catalog
         oldest = min((file for _, file, _, _ in moved), default=inf)
         return WrittenCheckpoint(
@@ -215,10 +217,10 @@ class CheckpointWriter(MendingSink):
             return top
 
     def _count(self, top: bytes, old_top: bytes) -> bool:
-        """Count the references of the tree below ``top``, in place of those below ``old_top``.
+        """Update the reference counts, as the tree at ``top`` replaces the one at ``old_top``.
 
-        The trees are visited level by level, so that what both list cancels out. Returns False if
-        a directory that is no longer used is damaged, so that its blocks still count.
+        The trees are visited level by level, so that shared subtrees cancel out. Returns False if
+        an obsolete directory is damaged, so that its references could not be subtracted.
         """
         is_exact = True
         directories, leaves = Counter([top]), Counter[bytes]()
@@ -273,7 +275,7 @@ class CheckpointWriter(MendingSink):
         return [row.place for row in damaged]
 
     def _row(self, name: bytes) -> Row:
-        """The row of a block as it is counted so far, which need not be live."""
+        """A block's table row with its current reference counts, which may be zero."""
         if (row := self._table.get(name)) is not None:
             return row
         if (place := self._added.get(name)) is not None:
@@ -283,7 +285,10 @@ class CheckpointWriter(MendingSink):
         raise CorruptionError(f"block {name.hex()} of the stored graph is missing")
 
     def _renumber(self) -> list[Place]:
-        """List the blocks of files that are to get holes under new numbers, as if by ``_merge``."""
+        """Give new numbers to the files in which holes will be punched (``holes.py``).
+
+        Like ``_merge``, this returns the old places of the affected blocks.
+        """
         table, settled, moved = self._table, self._table.settled.place, list[Place]()
         wanted = self._blocks.to_renumber.intersection(table.used, self._base.files)
         if not wanted:
@@ -306,7 +311,7 @@ class CheckpointWriter(MendingSink):
     def _merge(self) -> list[Place]:
         """Move blocks out of old files, and return their old places.
 
-        The place of the settled rows may be among them. Those must then be settled anew.
+        These may include the block table's own sorted block, which the caller must then rewrite.
         """
         table, files, settled = self._table, self._base.files, self._table.settled.place
 
@@ -327,9 +332,11 @@ class CheckpointWriter(MendingSink):
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:
-                # The block is reported as damaged, and is not moved.
+                # A damaged block is reported by the read, and is not moved.
                 with suppress(CorruptionError):
-                    row = self._row(place[0])  # a directory dies with any write below it
+                    # Directory blocks stay out of the long-lived files, because any write below one
+                    # replaces it.
+                    row = self._row(place[0])
                     target = self._lasting if is_large and not row.as_directory else self._file
                     _, file, offset, _ = target.add(row.name, self._base.read_at(place))
                     table.set(row._replace(file=file, offset=offset))

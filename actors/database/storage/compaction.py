@@ -2,32 +2,33 @@
 
 A snapshot is due after ``threshold`` entries, or after as many bytes of them as the last snapshot
 has (within ``limits.LOG_REPLAYED_BYTES`` and ``LOG_BYTES_MAX``), whichever comes first. Servers
-that started together do not take theirs together: the first one comes earlier by a part of the
-threshold that depends on the server, so that a majority is undisturbed while one server writes.
+stagger their snapshots: each takes its first one early, by a fraction of the threshold that depends
+on its id, so that a majority is undisturbed while one server writes.
 
-A checkpoint writes only what has changed, so it is due sooner: when the log behind the last one
-would take ``REPLAY_SECONDS`` to apply. The estimate is the processor time that its writes took at
-first: on a busy server they also wait for other threads, and at a start they do not. Where
-checkpoints take long, they come more rarely, so that they cost a tenth of that time at most. When
-writes have ended, or the server is to stop, one is due for far less.
+A checkpoint writes only what has changed, so it is due sooner: when the log since the last one
+would take ``REPLAY_SECONDS`` to replay. The estimate is the processor time of the original writes,
+because their wall time includes waits for other threads that a replay does not have. Slow
+checkpoints are taken less often, so that they cost at most a tenth of the writes' time. When writes
+have ended, or the server is stopping, a much shorter log makes a checkpoint due.
 
 A bulk load takes five times the bytes of its log in the heap, until a checkpoint has stored them.
-So one is also due when the log's large entries are a part of the last checkpoint's size, and at
-least ``BULK_BYTES_MIN``. The heap then stays in proportion to the data. Small writes do not count
-for this: they are scattered, so a checkpoint writes far more than their bytes.
+So a checkpoint is also due when the log's large entries reach 1/``BULK_PARTS`` of the last
+checkpoint's size, and at least ``BULK_BYTES_MIN``. The heap then stays in proportion to the data.
+Small writes do not count for this: they are scattered, so a checkpoint writes far more than their
+bytes.
 
-A few heavy entries take that time, too, and on the leader most of it is spent in finding what to
-write, which a replay need not do. So after its first checkpoint, a *burst* gets the next one only
-after ``BURST_ENTRIES`` entries, or ``BURST_SECONDS`` of them.
+A few expensive entries can also reach ``REPLAY_SECONDS``, but the leader spends most of that time
+finding what to write, which a replay skips. So within a *burst* of uninterrupted writes, each
+checkpoint after the first waits for ``BURST_ENTRIES`` entries, or ``BURST_SECONDS`` of work.
 
 A witness copies its snapshots from the leader. So that this takes no more of the network than the
 log does, it also waits until the log is as large as the last snapshot, within
 ``limits.WITNESS_LOG_BYTES_MAX``.
 
-Behind a snapshot a part of the log is kept, so that a follower that is a little behind gets the
-entries that it lacks and not the whole graph: a tenth of the threshold, at most
-``limits.LOG_KEPT_BYTES_MAX``. While a snapshot is being sent to a follower, the entries behind
-*that* one are kept as well, at most ``limits.LOG_BYTES_MAX``: it will need them next, and without
+Some of the entries that a snapshot covers are kept, so that a follower that is a little behind gets
+the entries that it lacks and not the whole graph: a tenth of the threshold, at most
+``limits.LOG_KEPT_BYTES_MAX``. While a snapshot is being sent to a follower, the entries after that
+snapshot are kept as well, at most ``limits.LOG_BYTES_MAX``: it will need them next, and without
 them it would be sent one snapshot after another for ever.
 
 Entries that the log archive lacks are kept as well, up to ``limits.LOG_UNARCHIVED_BYTES_MAX``.
@@ -57,7 +58,8 @@ COST_TIMES = 10
 BURST_ENTRIES, BURST_SECONDS = 100, 15.0
 BULK_PARTS, BULK_BYTES_MIN = 32, 8 * 2**20
 BULK_ENTRY_BYTES_MIN = 2**16
-# A load outruns a running checkpoint once it has added the bulk threshold divided by this.
+# A running checkpoint stops pausing once a bulk load has added a quarter of the bytes that make the
+# next checkpoint due.
 OUTRUN_PARTS = 4
 # After ``IDLE_SECONDS`` without an entry, a checkpoint is due if the writes since the last one
 # exceed ``LEFT_SECONDS`` of processor time or ``LEFT_BYTES`` of log.
@@ -91,19 +93,21 @@ class Compaction:
         self._threshold = threshold
         self._snapshot_index = snapshot_index
         self._index = snapshot_index  # last entry seen
-        # After a start, Raft sends no earlier entry to a follower, even if the files still have it.
+        # After a restart, Raft sends followers no entry before this index, even if it is on disk.
         self._first_sendable = snapshot_index + 1
         self._due = threshold - threshold * (server_id % PHASES) // PHASE_PARTS
-        self._bytes = 0  # since the last snapshot was begun
+        self._bytes = 0  # the log bytes applied since the last snapshot began
         self._loaded_bytes = 0  # the part of those bytes that is in large entries
         self._snapshot_bytes = snapshot_bytes
-        # Entries that may still be in the log, in runs: last index, bytes.
+        # (last index, bytes) of each batch of applied entries that may still be in the log.
         self._runs: deque[tuple[int, int]] = deque(covered)
         # The memory limits for the log since the last snapshot, and for the older entries kept.
         self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
         self.incremental = False  # whether snapshots are this server's own checkpoints
         self.work_seconds = 0.0  # processor time of the writes since the last snapshot began
-        self.is_in_burst = False  # writes have not paused since their time made a checkpoint due
+        # Whether writes have continued without a pause since their cost last triggered a
+        # checkpoint.
+        self.is_in_burst = False
         self.cost_seconds = 0.0  # the duration of the last checkpoint, without its pauses
         self.unarchived = 0  # the entries after this index were dropped before they were archived
 
@@ -162,14 +166,14 @@ class Compaction:
 
     @property
     def leaves_much(self) -> bool:
-        """Whether the next start has enough to apply that a snapshot is due once writes end."""
+        """Whether a restart would replay enough log to justify a snapshot once writes end."""
         if self.incremental:
             return self.work_seconds > LEFT_SECONDS or self._bytes > LEFT_BYTES
         return not self._copies and self._bytes > limits.LOG_LEFT_BYTES_MAX
 
     @property
     def halfway(self) -> int:
-        """An index in the middle of the log behind the newest snapshot."""
+        """The index halfway between the newest snapshot and the last applied entry."""
         return (self._snapshot_index + self._index) // 2
 
     @property
@@ -198,7 +202,7 @@ class Compaction:
     def keep_from(
         self, index: int, sending: int | None, archived: int = 0, *, frees_space: bool = False
     ) -> int:
-        """The first entry to keep behind the snapshot of ``index``.
+        """The index of the first log entry to keep, once there is a snapshot at ``index``.
 
         ``sending`` is the index of an older snapshot that a follower is being sent, if any;
         ``archived`` the last entry that an archive of the log has, if there is one. A snapshot that

@@ -23,18 +23,18 @@ class DamageError(CorruptionError):
 
 
 class UnderRepair(DamageError):
-    """Another server may have a good copy, so drivers try again."""
+    """Damage that another server's copy may repair. The error is transient, so drivers retry."""
 
     code = DATABASE_UNAVAILABLE
 
 
 class Keeper:
-    """Decides what damage means to the owner of a data directory. Any thread may ask it.
+    """The policy for handling damaged blocks in a data directory. Any thread may call it.
 
-    This one repairs nothing, and refuses the directory. A server is its own keeper.
+    This default repairs nothing, and refuses the directory. A server overrides it.
     """
 
-    may_lack_blocks = False  # then a missing block only fails the work that needs it
+    may_lack_blocks = False  # if True, a missing block fails only the work that needs it
 
     def on_damage(self, what: str) -> NoReturn:
         """Raise an error or end the process, for damage that no copy of a block can repair."""
@@ -50,14 +50,17 @@ class Keeper:
         """Act on a block that went bad after its mapped bytes were handed out."""
 
     def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
-        """Take a block of a restore as a good copy, if the stored one is damaged."""
+        """Use a block uploaded by a restore to repair its stored copy, if that is damaged."""
 
     def error_of(self, database: int) -> DamageError:
         """The error for the use of a suspended database."""
         return DamageError("This database is damaged.")
 
     def may_have_last_copy(self) -> bool:
-        """Whether a checkpoint that lacks a database or a block must not replace this one's."""
+        """Whether this server may hold the only good copy of some data.
+
+        If so, it refuses a checkpoint from another server that lacks a database or a block.
+        """
         return False
 
     def holds_log(self) -> bool:

@@ -1,18 +1,17 @@
 """The ownership of a data directory: ``identity.json``, the lock, and the incarnation number.
 
 A directory belongs to one server of one cluster for ever. The cluster's id is drawn by its first
-leader and comes through the log (``actors.state_machine.log_commands``), so a directory learns it
-when that entry is applied; from then on a server refuses, and is refused by, members of any other
-cluster. The
-*incarnation* counts the starts on this directory: peers drop an older incarnation when a newer one
-introduces itself. The lock (``flock``) is held for as long as the process lives, so two
+leader and comes through the log (``state_machine/log_commands.py``), so a directory learns it when
+that entry is applied; from then on a server refuses, and is refused by, members of any other
+cluster. The *incarnation* counts the starts on this directory: peers drop an older incarnation when
+a newer one introduces itself. The lock (``flock``) is held for as long as the process lives, so two
 incarnations on one directory cannot run at once.
 
-A directory also has a name of its own, drawn when it is made. A server remembers with which
-directory each other member came when it first met it (``peers``), and takes nothing from that id
-and another directory: a server that lost its disk has forgotten what it voted for and what it
-acknowledged, so it must come back under a new id. A server that was removed from its cluster
-notes that too (``removed``) and does not start again: its id is used up.
+A directory also has a random id, chosen when it is created. A server remembers the directory id
+with which each other member first appeared (``peers``), and rejects that member if it appears with
+another. A server that lost its disk has forgotten its votes and acknowledgements, so it must return
+under a new server id. A server that was removed from its cluster records that (``removed``) and
+does not start again, because ids are never reused.
 
 Format 1 had no directory id, no peers and no ``removed``; it is read, and format 2 is written at
 the next start. The directory of a witness has format 3, which adds ``"witness": true``, so that a
@@ -58,7 +57,7 @@ __all__ = [
 
 FORMAT_VERSION = 2
 WITNESS_FORMAT_VERSION = 3
-# Digits of a directory's name: 64 bits.
+# The hexadecimal digits of a data directory's id, which has 64 bits.
 DIRECTORY_DIGITS = 16
 CLUSTER_DIGITS = 32
 
@@ -81,7 +80,7 @@ class ServerIdentity:
     server_id: int
     cluster_id: str  # 32 hexadecimal digits, or "" before the first entry was applied
     incarnation: int  # starts so far, this one included
-    directory: str = ""  # 16 hexadecimal digits; "" only in what format 1 wrote
+    directory: str = ""  # 16 hexadecimal digits; "" only in files of format 1
     removed: bool = False  # this server was removed from its cluster: its id is used up
     peers: Mapping[int, str] = field(default_factory=dict)  # server id -> its directory
     witness: bool = False  # this server keeps the log and no graph
@@ -313,10 +312,10 @@ def _remove_hnsw_files(root: OpenDirectory) -> None:
 
 
 def _sync_found_files(root: OpenDirectory) -> None:
-    """Make files durable that may have been copied just now, before any write builds on them.
+    """Sync all existing files before any write depends on them, since they may be fresh copies.
 
-    The system would also stall the log's syncs while it writes them back. On macOS, the drive's
-    cache is flushed with the identity, which is written next.
+    Otherwise their write-back by the operating system would also stall the log's syncs. On macOS,
+    the drive's cache is flushed with the identity, which is written next.
     """
     try:
         root.sync_tree()

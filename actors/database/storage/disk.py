@@ -133,7 +133,7 @@ class Disk(Protocol):
         """Rename a file atomically and durably."""
 
     def frees_holes(self, path: str) -> bool:
-        """Whether a hole in this file gives its bytes up as surely as removing the file would."""
+        """Whether punching a hole in this file discards data as reliably as removing the file."""
 
     def link(self, source: str, target: str) -> bool:
         """Durably give a mapped file a second name, unless ``punch`` would not work on it."""
@@ -202,14 +202,16 @@ class _LargeMap(mmap.mmap):
             _thread.start_new_thread(self._close, ())
 
     def _close(self) -> None:
-        with suppress(BufferError):  # views in the same cycle of garbage; the last one closes it
+        # Views in the same garbage cycle still exist. Freeing the last one closes the mapping.
+        with suppress(BufferError):
             self.close()
 
 
 class _Mapping:
     def __init__(self, descriptor: int) -> None:
         self._descriptor = descriptor
-        weakref.finalize(self, os.close, descriptor).atexit = False  # exit handlers still read
+        # Do not close the file at exit, because exit handlers may still read it.
+        weakref.finalize(self, os.close, descriptor).atexit = False
         size = os.fstat(descriptor).st_size  # an empty file cannot be mapped
         kind = _LargeMap if size >= LARGE_MAP_BYTES else mmap.mmap
         mapping = kind(descriptor, 0, access=mmap.ACCESS_READ) if size else b""
@@ -226,7 +228,7 @@ class _Mapping:
 
 
 def release_pages(file: MappedFile) -> None:
-    """Take a file's pages out of this process. A read takes them from the page cache again."""
+    """Drop a file's mapped pages from this process. A read gets them back from the page cache."""
     if isinstance(mapping := file.view.obj, mmap.mmap):
         with suppress(OSError):  # the program has locked its pages in memory
             mapping.madvise(mmap.MADV_DONTNEED)
@@ -271,8 +273,10 @@ class FileDisk:
         try:
             descriptor, is_current = self.root.descriptor(path, os.O_RDONLY), True
             mapping = _Mapping(descriptor)
-            with suppress(OSError):  # without such locks, ``link`` refuses
-                # A file that has lost this name before the lock may have holes already.
+            # The file system may lack these locks. ``link`` then refuses, so no holes are punched.
+            with suppress(OSError):
+                # If this name was removed before it was locked, holes may already have been
+                # punched.
                 is_current = lock_name(descriptor, path) and self.root.exists(path)
             if not is_current:
                 raise FileNotFoundError(errno.ENOENT, "it was removed just now", path)
@@ -370,7 +374,8 @@ class FileDisk:
 
     def free_bytes(self) -> int:
         try:
-            # The log's open file would continue taking writes that nobody can find again.
+            # Fail if the directory was removed. The log's open file would otherwise keep accepting
+            # writes that are lost at the next start.
             if not (self.root.is_in_place() or self.root.names("")):
                 raise FileNotFoundError(errno.ENOENT, "the directory was removed")
             return self.root.free_bytes()

@@ -14,7 +14,7 @@ __all__ = ["FileSeries"]
 
 
 class FileSeries:
-    """Begins a ``new_file`` whenever the last one has ``file_bytes``. One thread writes."""
+    """Writes blocks to a series of files of about ``file_bytes`` each, from one thread."""
 
     def __init__(self, new_file: Callable[[], BlockWriter], file_bytes: int) -> None:
         self.file_bytes = file_bytes

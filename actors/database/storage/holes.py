@@ -2,8 +2,9 @@
 
 Old states of a graph may still read dead blocks, in this process and in readers. So a checkpoint
 first *renumbers* the file: it gives it a second name by a hard link, and lists the live blocks
-under that. To all who use them, they have moved. Nobody can reach the other blocks through the new
-name. They are removed once the old name is gone, and nobody has the file open under it.
+under that. To their users, the live blocks appear to have moved to a new file. Nobody can reach the
+other blocks through the new name. They are removed once the old name is gone, and nobody has the
+file open under it.
 """
 
 from __future__ import annotations
@@ -34,7 +35,8 @@ def dead_spans(live: Iterable[tuple[int, int]], length: int) -> list[range]:
 def clean_files(disk: Disk, checkpoint: Checkpoint) -> set[int]:
     """The numbers of the files that have only zeros outside their live blocks.
 
-    Release 0.6.0 also punched holes where that leaves the bytes on the device. Those do not count.
+    Release 0.6.0 also punched holes on file systems that leave the old bytes on the device. Such
+    files do not count as clean.
     """
     rows, settled, clean = checkpoint.table.rows(), checkpoint.manifest.settled, set()
     for number, file in checkpoint.files.items():

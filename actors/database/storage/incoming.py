@@ -18,7 +18,7 @@ from rayft.graph.errors import CorruptionError
 
 __all__ = ["Incoming"]
 
-_END = 2**63  # an offset behind all bytes
+_END = 2**63  # an offset past the end of any transfer
 
 
 class Incoming:
@@ -34,7 +34,7 @@ class Incoming:
         self._blocks = blocks
         self._is_open = True
         self._is_image = False
-        # Buffered until it is known to be an image, or the manifest is complete.
+        # The first bytes, buffered until they turn out to be an image or hold a complete manifest.
         self._beginning = bytearray()
         self._head: dict[str, Any] = {}
         self._draft: CheckpointDraft | None = None
@@ -43,7 +43,7 @@ class Incoming:
 
     @property
     def wanted(self) -> int:
-        """The offset of the next byte that is needed, which may lie behind the end."""
+        """The offset of the next byte that is needed, which may lie past the end."""
         if self._damage is not None:
             return _END
         if self._receiver is not None:

@@ -1,7 +1,7 @@
 """Reads and writes the files of an archived log.
 
 A log file is a container (``snapshot_file.py``) with a ``LogHead``. Each section of its stream is a
-run of entries, compressed by zlib. Before that, an entry is
+run of entries, compressed by zlib. Uncompressed, an entry is
 
     index u64 | term u64 | kind u8 | length u32 | data
 """
@@ -42,9 +42,10 @@ _ENTRY = struct.Struct("<QQBI")
 class LogHead:
     """The head of a log file, which has one cluster's entries after ``after`` up to ``last``.
 
-    ``count`` of their commands have a time; ``earliest_ms`` and ``latest_ms`` are the bounds of
-    these times, since 1970. ``backup`` is the name of the newest backup that the log leads on from
-    without a gap; empty for none. It was made at ``backup_ms``, as of ``backup_index``.
+    ``count`` is the number of commands with a timestamp. ``earliest_ms`` and ``latest_ms`` bound
+    those timestamps, in milliseconds since 1970. ``backup`` names the newest backup from which the
+    archived log continues without a gap; empty for none. That backup was made at ``backup_ms``, as
+    of ``backup_index``.
     """
 
     cluster_id: str

@@ -61,7 +61,7 @@ def blocks_to_move(
 
 
 def lasting_file_bytes(live_bytes: int) -> int:
-    """The least size of a file that does not count as small until the data has grown a little."""
+    """The size for long-lived files: an eighth above the size below which files are merged."""
     return max(SMALL_BYTES, live_bytes // SMALL_PARTS) * 9 // 8
 
 

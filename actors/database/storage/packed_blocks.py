@@ -102,7 +102,8 @@ class BlockPacker:
         for _ in write_root(root, self, self._root_version):
             yield from self._take()
         yield from self._take()
-        # A root also asks for blocks whose bytes it no longer has, and then writes others instead.
+        # Leave out the blocks that the root asked about, but replaced by others because it no
+        # longer had their bytes.
         self.names = [name for name in self._used if name in self._known]
 
     def _take(self) -> list[PackedBlock]:

@@ -64,7 +64,10 @@ def read_leniently(read: _Read, offset: int, size: int) -> bytes:
 
 
 def syndrome_of(read: _Read, length: int) -> bytes:
-    """Read a file whose blocks end at ``length``, and return the stripe of its changed bits."""
+    """XOR a file's stripes with its stored parity. The result shows which bits have flipped.
+
+    ``length`` is the offset at which the blocks end and the parity begins.
+    """
     parity = Parity()
     for offset in range(0, length, _READ_BYTES):
         parity.add(read_leniently(read, offset, min(_READ_BYTES, length - offset)))
@@ -73,7 +76,7 @@ def syndrome_of(read: _Read, length: int) -> bytes:
 
 
 def corrected(name: bytes, offset: int, data: bytes, syndrome: bytes) -> bytes | None:
-    """The block ``name``, whose bytes at ``offset`` are now ``data``; None if too much is wrong."""
+    """Repair the damaged block ``data`` at file ``offset``; None if no repair matches ``name``."""
     if len(data) > _BLOCK_BYTES_MAX:
         return None
     changed, end = np.frombuffer(syndrome * 2, np.uint8), offset + len(data)
@@ -81,7 +84,8 @@ def corrected(name: bytes, offset: int, data: bytes, syndrome: bytes) -> bytes |
         first, at = max(page, offset), max(page, offset) % STRIPE_BYTES
         if not changed[at : at + page + _PAGE_BYTES - first].any():
             continue
-        for width in (STRIPE_BYTES, _PAGE_BYTES):  # one page, if the file has other damage, too
+        # Also try a single page, in case the file has other damage, too.
+        for width in (STRIPE_BYTES, _PAGE_BYTES):
             block, size = np.frombuffer(data, np.uint8).copy(), min(page + width, end) - first
             block[first - offset :][:size] ^= changed[at : at + size]
             if block_name(found := block.tobytes()) == name:

@@ -45,7 +45,10 @@ class PurgedGraphs:
         return self.series.find(name) or self.base.find(name)
 
     def purge(self, graph: Root | StoredRoot) -> bytes:
-        """Purge a graph, and return its new top. Raises ``NoDiskRoom`` or ``GraphError``."""
+        """Rewrite a graph without its deleted values, and return the name of its new top block.
+
+        Raises ``NoDiskRoom`` or ``GraphError``.
+        """
         assert isinstance(graph, StoredGraph), "it has not changed since the checkpoint"
         steps = purge_root(graph.top, self)
         try:

@@ -35,9 +35,9 @@ class StoredRoot(Protocol):
         """A new root with the graph's contents, which the caller may write to."""
 
 
-# By the number of the database. The default database has the number 0.
+# Graphs by database number. The default database has the number 0.
 Roots: TypeAlias = Mapping[int, Root | StoredRoot]
-# Likewise, the graphs that differ from those of a checkpoint. None stands for one that is gone.
+# The graphs that differ from a checkpoint's, by database number. None marks a removed graph.
 Changes: TypeAlias = Mapping[int, Root | StoredRoot | None]
 
 

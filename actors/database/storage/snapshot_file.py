@@ -33,7 +33,7 @@ __all__ = [
 ]
 
 SNAPSHOT_MAGIC = b"RFTSNAP1"
-# A piece of the stream in the file; also what is held in memory while reading.
+# The size limit of one section of the stream. Reading holds one section in memory at a time.
 SECTION_BYTES_MAX = 16 * 2**20
 # The maximum size of a head. A snapshot's head is mostly the outcome table, with 32 digits for each
 # of at most ``outcomes.IDS_MAX`` ids.
@@ -46,7 +46,7 @@ T = TypeVar("T")
 
 
 def file_pieces(magic: bytes, head: Mapping[str, Any], stream: Iterable[bytes]) -> Iterator[bytes]:
-    """The bytes of a file, piece by piece; a piece has at most ``SECTION_BYTES_MAX`` and a bit."""
+    """Yield a file's header, and then its sections of up to ``SECTION_BYTES_MAX`` data bytes."""
     text = json.dumps(head).encode()
     assert len(magic) == _MAGIC_BYTES and len(text) <= HEAD_BYTES_MAX
     yield magic + _SECTION.pack(len(text), zlib.crc32(text)) + text

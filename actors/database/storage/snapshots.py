@@ -72,7 +72,7 @@ class SnapshotMeta:
     # Users' registered functions (``user_code.py``), by name, hexadecimal.
     functions: Mapping[str, str] = field(default_factory=dict)
     users: Sequence[Mapping[str, Any]] = ()  # ``Users.records``
-    log_format: int = formats.OLDEST  # in force behind ``index``
+    log_format: int = formats.OLDEST  # the log format in force after ``index``
     database: str = ""  # the UUID in element ids
     archived: Sequence[int] = (0, 0)  # ``log_commands.LogArchived``
     language: int = 5  # the default version of Cypher
@@ -113,7 +113,8 @@ class SnapshotStore:
 
     ``keeper`` is told by whichever thread finds a damaged block. By default that raises
     ``DirectoryRefused``. A store that is ``read_only`` only reads the snapshots of another process.
-    That of a server which ``has_graphs`` keeps spares, and goes on without a part of its blocks.
+    With ``has_graphs``, it keeps second copies of its metadata (``spares.py``), and tolerates
+    missing blocks.
 
     Raises:
         DirectoryRefused: the newest snapshot is damaged.
@@ -136,7 +137,7 @@ class SnapshotStore:
         self._format_max = FORMATS[newest_format]
         self._clock = clock
         self._lock = threading.RLock()
-        self._leases: dict[int, tuple[str, float]] = {}  # peer: file, until when
+        self._leases: dict[int, tuple[str, float]] = {}  # (snapshot name, expiry time) by peer
         self._checkpoints: dict[str, Checkpoint | None] = {}  # by name; None for an image
         self._outgoing: dict[str, Outgoing] = {}
         self._incoming: Incoming | None = None
@@ -175,7 +176,7 @@ class SnapshotStore:
         return self._open(self._path(name))[0]
 
     def size(self, name: str) -> int:
-        """The bytes that a snapshot is sent as."""
+        """The size in bytes of a snapshot when it is sent to another server."""
         checkpoint, size = self._checkpoint(name), self._disk.size(self._path(name))
         return size if checkpoint is None else sent_bytes(size, checkpoint.manifest)
 
@@ -190,7 +191,7 @@ class SnapshotStore:
         return self.blocks.room_bytes() >= needed
 
     def forget_lack(self) -> None:
-        """Let the next checkpoint be tried, since it may be smaller than the one that failed."""
+        """Forget that the last checkpoint did not fit on the disk; the next one may be smaller."""
         self._lacking_bytes = 0
 
     def write(
@@ -325,7 +326,7 @@ class SnapshotStore:
             return name
 
     def lent(self) -> int | None:
-        """Index of the oldest snapshot that is being sent, if any. The log behind it is kept.
+        """Index of the oldest snapshot that is being sent, if any. The log after it is kept.
 
         It is 0 while a repair may need the whole log, unless disk space is being freed.
         """
@@ -351,7 +352,8 @@ class SnapshotStore:
         try:
             return outgoing.read(offset, size, self.blocks.damage.lost)
         except CorruptionError:
-            if name < self.blocks.named_base()[0]:  # a repair mends only the newest one
+            # Drop a damaged older snapshot, because only the newest one is repaired.
+            if name < self.blocks.named_base()[0]:
                 self.remove(name)
             raise
 
@@ -404,7 +406,7 @@ class SnapshotStore:
         return Incoming(self._disk, f"{directory}/{_INCOMING}", self.blocks)
 
     def finish_incoming(self, incoming: Incoming, directory: str) -> str:
-        """Do as ``finish``, for a transfer of ``begin_incoming``, which the caller closes."""
+        """Like ``finish``, for a transfer from ``begin_incoming``. The caller must close it."""
         try:
             incoming.finish()
         except CorruptionError as error:

@@ -36,7 +36,8 @@ class Spares:
         self._disk = disk
         self._directory = directory
         self._lock = threading.Lock()
-        self._compared: set[str] = set()  # the blocks' files that this process has found right
+        # The spare files of blocks that this process has already verified.
+        self._compared: set[str] = set()
 
     def renew(self, newest: Callable[[], tuple[str, Checkpoint]], room_bytes: int) -> None:
         """Write the spares of the newest checkpoint, as far as they fit, and remove all others."""
@@ -47,7 +48,8 @@ class Spares:
                 self._disk.remove(self._path(old))
             self._compared &= wanted.keys() - {name}
             for new in sorted(wanted.keys() - self._compared):
-                with suppress(CorruptionError, FileNotFoundError):  # the old spare may be good
+                # If the original is unreadable, keep the old spare, which may be intact.
+                with suppress(CorruptionError, FileNotFoundError):
                     parts = wanted[new]()
                     room_bytes -= sum(map(len, parts))
                     if parts != self._parts(new) and room_bytes >= 0:

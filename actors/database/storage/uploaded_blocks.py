@@ -1,4 +1,4 @@
-"""The blocks of a graph that arrive one by one, and are no graph before the last one is there.
+"""Collects a graph's blocks as they are uploaded. The graph opens once all have arrived.
 
 Blocks are held compressed until a checkpoint has them, and are then read from its mapped files. A
 checkpoint stores them as one directory that lists all of them as leaves.
@@ -25,13 +25,17 @@ from rayft.graph.storage.stored.roots import Lender, open_root, version_of
 
 __all__ = ["ARRIVAL", "UPLOAD", "UploadedBlocks", "UploadedGraph"]
 
-# Their number among the roots of a checkpoint. No database, base of a branch or past state has it.
+# The pseudo graph number under which a checkpoint stores the uploaded blocks of a restore. No
+# database, branch base or past state has this number.
 UPLOAD = -(2**39)
 ARRIVAL = UPLOAD - 1  # likewise, for the blocks of a database that is moving here
 
 
 class _MemoryExtent:
-    """The extent of a block in memory. It counts as moved, so that graphs adopt a file's copy."""
+    """An uploaded block held in memory.
+
+    It reports itself as ``moved``, so that graphs switch to the copy in a file once there is one.
+    """
 
     moved = True
 
@@ -43,9 +47,9 @@ class _MemoryExtent:
 
 
 class UploadedBlocks:
-    """Blocks on their way to a graph, and that graph's ``BlockSource``. One thread changes it.
+    """The blocks of a graph being uploaded, as a ``BlockSource``. One thread changes it.
 
-    ``description`` is the owner's, and is stored with the blocks.
+    ``description`` holds the caller's metadata, which is stored with the blocks.
     """
 
     def __init__(self) -> None:

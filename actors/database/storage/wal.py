@@ -5,8 +5,8 @@
 One ``append`` is one frame, whatever number of records it holds (only a very large one is several):
 term, vote and entries that belong together become durable together. ``sync`` makes all frames so
 far durable, which lets many appends share one sync. A frame with a sector of zeros would pass for
-torn if it were damaged later. So ``sync`` adds an empty frame behind it, which says that it was
-synced.
+torn if it were damaged later. So ``sync`` adds an empty frame after such a frame, as proof that it
+was synced.
 
 Data that was read may exist only in the page cache: a process may have been killed before its sync,
 or a failed sync may have marked lost pages as clean. So opening the log rewrites and syncs the last
@@ -15,8 +15,8 @@ damaged log is replaced by one new segment.
 
 A segment is removed when a later one exists and all its entries lie below the compaction point;
 each segment therefore begins with the newest (term, vote), and one that a crash left empty is given
-it when the log is opened. The spare gets each new (term, vote) before the log does. After a
-compaction and at the close, it also learns where the log ends.
+it when the log is opened. The *spare*, a small file beside the segments, gets each new (term, vote)
+before the log does. After a compaction and at the close, it also learns where the log ends.
 """
 
 from __future__ import annotations
@@ -51,9 +51,10 @@ __all__ = ["SEGMENT_BYTES_MAX", "Recovered", "WriteAheadLog"]
 SEGMENT_BYTES_MAX = 64 * 2**20
 # The size at which an append is split into frames, since assembling a frame blocks other threads.
 APPEND_BYTES = 8 * 2**20
-# To copy a longer body behind its header takes more time than a second system call.
+# A longer frame body is written apart from its header, because joining the two would cost more than
+# a second system call.
 _COPIED_BYTES_MAX = 2**20
-# Segments with lost entries are kept under this suffix, until the log has reached its floor.
+# Damaged segments are kept under this suffix, until the log has grown back to its former end.
 _SET_ASIDE = ".damaged"
 _NO_SNAPSHOT = SnapshotMark(0, 0)
 _ENTRY_TYPE, _COMMITTED_TYPE = int(RecordType.ENTRY), int(RecordType.COMMITTED)
@@ -78,11 +79,14 @@ class WriteAheadLog:
         self._crc = 0
         self._hard_state = HardState(0, 0)
         self._committed = 0
-        self._committed_news = False  # the commit index is in no frame yet
-        self._floor = NO_END  # until the durable log has reached it
+        self._committed_news = False  # whether the commit index has yet to be written to a frame
+        # Where the log ended before it lost entries; cleared once the durable log is that long
+        # again.
+        self._floor = NO_END
         self._end = NO_END
-        self._synced = WalPosition(0, 0), NO_END  # how far the log is durable, and its end there
-        self._spare: Spare | None = None  # as on the disk
+        # The file position up to which the log is durable, and the last entry at that position.
+        self._synced = WalPosition(0, 0), NO_END
+        self._spare: Spare | None = None  # the current contents of the spare file
 
     def read(self) -> StoredLog:
         """Read everything. ``resume`` must follow before anything is appended."""
@@ -108,7 +112,7 @@ class WriteAheadLog:
     def open(self, snapshot: SnapshotMark | None = None) -> Recovered:
         """Read and resume a log. Raise if it lost its vote, or entries that ``snapshot`` lacks."""
         stored = self.read()
-        if snapshot is None:  # wherever the log begins
+        if snapshot is None:  # assume a snapshot just before the log's first entry
             first = stored.entries[0].index if stored.entries and not stored.damage else 1
             snapshot = SnapshotMark(first - 1, 0)
         recovered = stored.salvage(snapshot)
@@ -119,7 +123,7 @@ class WriteAheadLog:
 
     @classmethod
     def stored_entries(cls, disk: Disk) -> list[Entry]:
-        """Read the entries behind any damage, of a log that another thread may be writing.
+        """Read the entries after the last damaged frame. Another thread may be writing the log.
 
         Raises ``FileNotFoundError`` if a segment is removed meanwhile.
         """
@@ -128,10 +132,10 @@ class WriteAheadLog:
     def follow(self, snapshot: SnapshotMark, recovered: Recovered) -> None:
         """Ensure that the log continues after ``snapshot``, from which the server starts.
 
-        A snapshot from the leader is durable before the reset that goes with it. After a crash in
-        between, the entries end before it or contradict it. The core is not given them
-        (``Restored.from_disk``), and at the next start they must not be taken for what comes
-        before the entries that are appended now: those would be left out with them.
+        A snapshot from the leader becomes durable before the log's reset record does. After a crash
+        in between, the stored entries end before the snapshot or contradict it, and
+        ``Restored.from_disk`` discards them. So the reset record is written now. Otherwise the next
+        start would discard newly appended entries together with the stale ones.
         """
         entries = recovered.entries
         if not entries:
@@ -160,9 +164,9 @@ class WriteAheadLog:
     ) -> None:
         """Write one frame: ``reset`` first, then the rest. Not durable before ``sync``.
 
-        ``reset`` says that a snapshot up to there is durable and takes the place of all entries.
-        Entries of more than ``APPEND_BYTES`` are written in several frames, the first of which has
-        all the rest: less of a large append may survive a crash, as of several small ones.
+        ``reset`` marks a durable snapshot that replaces all entries. Entries of more than
+        ``APPEND_BYTES`` are split over several frames, and the first frame holds all other records.
+        So a crash may leave only a prefix of a large append, as with several small ones.
         """
         parts: list[bytes] = []
         if self._committed_news:
@@ -224,7 +228,8 @@ class WriteAheadLog:
         if self._file is not None:
             file, self._file = self._file, None
             file.close()
-            with suppress(DiskFailure, OSError):  # the spare that is there stays true
+            # If this fails, the existing spare file is still valid.
+            with suppress(DiskFailure, OSError):
                 # The directory may have been replaced by that of another database.
                 if self._disk.size(self._path(self._segments[-1])) == file.size():
                     self._write_spare()
@@ -233,7 +238,7 @@ class WriteAheadLog:
         return f"{self._directory}/{segment_name(segment.first)}"
 
     def _promises(self) -> bytes:
-        """The records of term and vote, and of a floor that the log has not reached."""
+        """Encode the term and vote, and the log's former end while lost entries are missing."""
         floor = pair_record(RecordType.FLOOR, self._floor) if self._floor != NO_END else b""
         return pair_record(RecordType.HARD_STATE, self._hard_state) + floor
 
@@ -281,7 +286,8 @@ class WriteAheadLog:
     def _rewrite(self, old: Sequence[WalSegment], recovered: Recovered) -> None:
         """Replace all segments by a new one, which gets its name when it is whole.
 
-        After a crash, it is found behind the damage, and its reset record cancels what is before.
+        If a crash leaves the old segments, the new one is read last, and its reset record voids
+        them.
         """
         named = [segment.first for segment in old] + [self._spare.synced[0] if self._spare else 0]
         self._number, self._crc = max(self._number, *named) + 1, 0

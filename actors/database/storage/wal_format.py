@@ -62,14 +62,15 @@ _HEADER = struct.Struct("<4sIQI")
 _CRC = struct.Struct("<I")
 HEADER_BYTES = _HEADER.size + _CRC.size
 _SPARE = struct.Struct("<8Q")
-# Frames are counted to 2**40: at 10,000 a second for three years. A sync takes fewer than 2**24.
+# A frame's number has 40 bits, enough for three years at 10,000 frames a second. The other 24 bits
+# count the frames since the last sync.
 _NUMBER_BITS = 40
 _UNSYNCED_MAX = 2**24 - 1
 # The unit that a disk writes atomically. A part of a sector shorter than ``_ZEROS_MIN`` may
 # legitimately be all zeros, because the last bytes of a frame's last record often are.
 _SECTOR = 512
 _ZEROS_MIN = 8
-# A sector with at most one byte that is not zero has such a run.
+# Half a sector of zeros. Any sector with at most one nonzero byte contains such a run.
 _ZEROS = bytes(_SECTOR // 2)
 
 
@@ -119,7 +120,10 @@ class WalPosition(NamedTuple):
 
 
 class Spare(NamedTuple):
-    """A second copy of term, vote and floor. At ``synced``, the log's last entry was ``end``."""
+    """A second copy of the term, the vote and the floor (the log's end before it lost entries).
+
+    ``synced`` is a durable position in the log, and ``end`` the last entry at that position.
+    """
 
     hard_state: HardState
     floor: LogEnd
@@ -170,7 +174,10 @@ def has_blank_sector(data: bytes, start: int, end: int) -> bool:
 
 
 def may_look_torn(body: bytes, end: int) -> bool:
-    """Whether a frame that ends at byte ``end`` has a blank sector, or is one byte from that."""
+    """Whether a frame has an all-zero sector, or would have one if a single byte were damaged.
+
+    Recovery could mistake such a frame for a torn write. ``end`` is its end offset in the file.
+    """
     in_last_sector = end % _SECTOR
     if in_last_sector >= _ZEROS_MIN and body.count(0, -in_last_sector) >= in_last_sector - 1:
         return True

@@ -2,10 +2,10 @@
 
 An invalid frame is *torn* if a crash can explain it: it stands in the last segment, the file ends
 in it or a disk sector of it holds nothing but zeros, and neither a later frame nor the spare says
-that it had been synced. Then nobody was told of it, nor of anything behind it, and the log is cut
+that it had been synced. Then neither it nor any later frame was acknowledged, and the log is cut
 there. (The sectors of several unsynced frames reach the disk in any order.)
 
-Every other bad or missing frame is *damage*, and reading goes on behind it. Damage divides the
+Every other bad or missing frame is *damage*, and reading continues after it. Damage divides the
 entries into *runs*. The first run is the log as it once was, and the last run is the log's true
 end. ``salvage`` keeps the one that goes on from the snapshot. If that is not the whole log, entries
 are lost that the server may have acknowledged. It then gets
@@ -45,7 +45,8 @@ from rayft.actors.raft.ready import NO_END, HardState, LogEnd, SnapshotMark
 
 __all__ = ["Recovered", "StoredLog", "WalSegment"]
 
-# A shorter body can hold a committed record at most, which is no promise to anybody.
+# A shorter frame body holds at most a commit index, so losing it breaks no promise to other
+# servers.
 _PROMISE_BYTES_MIN = RECORD.size + PAIR.size
 _LAST_INDEX = 2**64 - 1
 
@@ -55,12 +56,13 @@ class Recovered:
     """The state recovered from the log. The module's docstring explains the fields on damage."""
 
     hard_state: HardState = field(default_factory=lambda: HardState(0, 0))
-    reset: SnapshotMark = field(default_factory=lambda: SnapshotMark(0, 0))  # newest one
+    # The snapshot named by the newest reset record.
+    reset: SnapshotMark = field(default_factory=lambda: SnapshotMark(0, 0))
     entries: list[Entry] = field(default_factory=list)
     committed: int = 0  # everything up to this index is committed, and maybe more
-    torn_bytes: int = 0  # cut off the end of the last segment
+    torn_bytes: int = 0  # the bytes of a torn write that were cut off the last segment
     floor: LogEnd = NO_END
-    damage: str = ""  # the first that was found
+    damage: str = ""  # a description of the first damage found
     has_lost_entries: bool = False
     has_lost_vote: bool = False  # ``hard_state`` may be older than what the server has promised
 
@@ -110,7 +112,7 @@ class StoredLog:
 
     @property
     def entries(self) -> list[Entry]:
-        """The entries behind the last damage."""
+        """The entries after the last damaged frame."""
         return self._last.entries
 
     @property
@@ -132,7 +134,8 @@ class StoredLog:
         runs = (run for run in (self._last, self._first) if self._follows(run, snapshot))
         kept = next(runs, _EntryRun())
         found.entries, found.committed = kept.entries, kept.committed
-        if spare is not None and spare.hard_state >= found.hard_state:  # the spare is written first
+        # The spare file is written before the log, so its term and vote are the newest.
+        if spare is not None and spare.hard_state >= found.hard_state:
             found.hard_state, found.floor = spare.hard_state, max(found.floor, spare.floor)
         elif not self._knows_vote:
             found.has_lost_vote = True
@@ -151,7 +154,7 @@ class StoredLog:
         first = run.entries[0]
         if run is self._first or first.index <= snapshot.index:
             return True
-        # The entry before it is lost, and might have contradicted a snapshot from the leader.
+        # The entry before this run is lost, and might have contradicted a snapshot from the leader.
         return first.term == snapshot.term or run.committed >= snapshot.index
 
     # ----------------------------------------------------------------- segments and frames
@@ -209,7 +212,8 @@ class StoredLog:
             length, number, self.crc = header.length, header.number, header.crc
         else:
             behind = find_header(data, offset + 1)
-            while behind is not None and behind[1].number <= self.number:  # a client's data
+            # An old frame number means client data that only looks like a header.
+            while behind is not None and behind[1].number <= self.number:
                 behind = find_header(data, behind[0] + 1)
             end, number = (behind[0], behind[1].number - 1) if behind else (len(data), 0)
             length, number = end - offset - HEADER_BYTES, max(number, self.number + 1)
@@ -233,7 +237,7 @@ class StoredLog:
             self._lose("the end of the log is missing", WalPosition(_LAST_INDEX, 0))
 
     def _lose(self, what: str, up_to: WalPosition) -> None:
-        """Begin a new run, because the frames up to a position cannot be read."""
+        """Record unreadable frames that end at ``up_to``, and start a new run of entries."""
         self.damage = self.damage or what
         self._last = _EntryRun(committed=self._last.committed)
         self._damaged_to, self._knows_vote = up_to, False

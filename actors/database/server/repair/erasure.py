@@ -202,9 +202,7 @@ class Erasure:
 
 
 def _remaining(holders: list[Holder], database: ServerDatabase) -> list[_Holder]:
-    """Return those ``holders`` that still contain deleted values in the database's current
-    state.
-    """
+    """Return the ``holders`` that still contain deleted values in the current state."""
     if holders:
         with suppress(CorruptionError):
             later = database.state(opened(database.committed() or Root.empty(), unfilled_index))
