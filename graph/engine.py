@@ -61,7 +61,8 @@ __all__ = [
 
 _TEXTS_MAX = 1_000
 _SHAPES_MAX = 1_000
-# Longer texts are not kept: 1,000 of the longest that the parser takes would fill a gibibyte.
+# The longest statement text that is cached. Without a limit, 1,000 texts of the maximum length that
+# the parser accepts would fill a gibibyte.
 KEPT_CHARS_MAX = 16_384
 
 
@@ -70,8 +71,9 @@ class Engine:
 
     # The policy for running statements as generated functions. Set it before the first statement.
     code_generation: Policy = ADAPTIVE
-    # A user's procedure that may write can also be called where only reads are allowed. If there
-    # is such a procedure, this is an engine in which it only reads. To be set before use, too.
+    # A user's procedure that may write can also be called where only reads are allowed. If such a
+    # procedure exists, this is a second engine, in which the procedure is read-only. Set it before
+    # the first statement.
     read_only_engine: Engine | None = None
 
     def __init__(
@@ -86,15 +88,16 @@ class Engine:
         self._given = dict(procedures or {}), load
         self._procedures = LazyMapping(lambda: self._library[0])
         self._signatures = LazyMapping(lambda: self._library[1])
-        # A user function keeps working if a later release adds a built-in of the same name. Syntax
-        # trees have its name in upper case, so no assumption about the built-in applies.
+        # A user function keeps working if a later release adds a built-in of the same name. In that
+        # case syntax trees spell the user function's name in upper case, so that nothing mistakes
+        # it for the built-in.
         self._own_names = {n: n.upper() if n in arities() else n for n in self.user_functions}
         self._own = {self._own_names[name]: f for name, f in self.user_functions.items()}
         own = {n: (f.min_args, f.max_args) for n, f in self._own.items()}
         self._functions = LazyMapping(lambda: {**arities(), **own}, arities(libraries=False))
         # The Cypher version of statements that name none; empty accepts both. Set it before use.
         self.default_version = ""
-        # Whether those statements have Memgraph's semantics. Set it before use.
+        # Whether statements that name no version have Memgraph's semantics. Set it before use.
         self.memgraph = False
         self._lock = threading.Lock()
         self._texts: OrderedDict[str, Prepared] = OrderedDict()
@@ -120,14 +123,15 @@ class Engine:
         try:
             self._texts.move_to_end(text)
             return self._texts[text]
-        except KeyError:  # also if another thread has removed it just now
+        except KeyError:  # not cached, or another thread has just evicted it
             pass
         try:
             prepared = self._prepare(text)
         except CypherError:
             if self.read_only_engine is None:
                 raise
-            prepared = self.prepare(text, read_only=True)  # the call may be inside an expression
+            # Retry with read-only procedures, which may also be called inside an expression.
+            prepared = self.prepare(text, read_only=True)
         if len(text) <= KEPT_CHARS_MAX:
             with self._lock:
                 self._texts[text] = prepared
@@ -136,7 +140,7 @@ class Engine:
         return prepared
 
     def small_read(self, text: str, root: Root) -> Prepared | None:
-        """The prepared statement, if it is a read whose generated function does all its work.
+        """Return the cached statement if it is a read that runs wholly as generated code.
 
         This only looks into the caches: it takes no lock, and parses and plans nothing.
         """
@@ -166,7 +170,8 @@ class Engine:
             except CypherError:
                 if not literals:
                     raise
-                # The error must show the client's own text; or it depends on the literals.
+                # Retry with the original text instead of the parameterised one. The error must
+                # quote what the client wrote, and may also depend on the literals.
                 return self._make(text, {})
             if len(key) <= KEPT_CHARS_MAX:
                 with self._lock:
@@ -207,11 +212,15 @@ class Engine:
         return Prepared(shape, kind, analysed.columns, statement.mode, text=text)
 
     def _unfold(self, call: Sequence[Any], context: Context) -> tuple[Shape, Unfolded]:
-        """The statement that a periodic call means; ``call`` is its name and its arguments."""
+        """Expand a call such as ``apoc.periodic.iterate`` into the equivalent batched statement.
+
+        ``call`` holds the name of the procedure and its arguments.
+        """
         check = partial(analyse, functions=self._functions, procedures=self._signatures)
         unfolded = unfold(call, StatementReader(lambda query: check(query).columns, self.memgraph))
         analysed = check(unfolded.query)
-        for name in analysed.calls:  # now, so that no batch is committed before the refusal
+        # Check the rights up front, so that no batch is committed before a refusal.
+        for name in analysed.calls:
             context.budget.require(self._procedures[name].right, name)
         for name in analysed.functions:
             context.budget.require(Right.READ, name + FUNCTION_SUFFIX)

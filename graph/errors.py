@@ -53,7 +53,7 @@ __all__ = [
 _OUTCOME = re.compile(
     r"(?<!\S)Nothing (?:of it |of \w+ transaction )?was (?:done|changed)(?:; [a-z ]+)?\.(?!\S)"
 )
-# Errors with these codes can quote users' values and messages, which may contain that sentence.
+# Errors with these codes can quote users' text, which may match ``_OUTCOME`` by accident.
 _QUOTING_CODES = re.compile(r"\.(?:Procedure|Schema|Statement)\.")
 
 
@@ -70,7 +70,10 @@ class ErrorText(NamedTuple):
 
     @staticmethod
     def of_it(cause: str, remedy: str = "") -> ErrorText:
-        """The message for a cause that names the transaction or the statement."""
+        """Build a message with the outcome "Nothing of it was done."
+
+        ``cause`` must name the transaction or the statement to which "it" refers.
+        """
         return ErrorText(cause, remedy, "Nothing of it was done.")
 
     @staticmethod
@@ -205,7 +208,7 @@ def too_large(message: str | ErrorText) -> LimitError:
 
 
 def write_set_too_large() -> LimitError:
-    """The error for a transaction that writes more than any may."""
+    """Build the error for a transaction whose write set exceeds the size limit."""
     return too_large(
         f"A transaction may write at most {WRITE_SET_BYTES_MAX} bytes. Write in smaller batches."
     )

@@ -13,8 +13,9 @@ A server does each step as an entry of its log, and other clients' writes run in
 ``Transaction`` does them all by itself. ``cypher/rules/transaction_pieces.py`` cuts the statement
 into pieces.
 
-A call of ``apoc.periodic.iterate`` is such a piece, too. For each of its rows an inner
-``BatchedStatement`` runs, whose steps are handed on (``library/apoc/periodic.py``).
+A *periodic call*, such as ``apoc.periodic.iterate``, is a piece of its own. For each of its input
+rows an inner ``BatchedStatement`` runs, whose steps are passed to the caller
+(``library/apoc/periodic.py``).
 """
 
 from __future__ import annotations
@@ -77,7 +78,7 @@ class PieceExecutable(Executable):
 
 
 class PieceShape(Shape):
-    """A piece of a statement, planned for a root as statements are."""
+    """One piece of a batched statement, which is planned like a statement of its own."""
 
     __slots__ = ("_number", "_query", "piece")
 
@@ -98,7 +99,7 @@ class PieceShape(Shape):
 
 
 def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
-    """The pieces of a statement with CALL { ... } IN TRANSACTIONS."""
+    """Split a statement into pieces at each CALL { ... } IN TRANSACTIONS."""
     assert isinstance(shape.statement, Query)
     (part,) = with_call_pieces(shape.statement).parts
     query = bind(part, shape.procedures)
@@ -153,12 +154,13 @@ class BatchedStatement:
         random: Random,
         limits: QueryLimits,
     ) -> None:
-        """Start a run with the client's ``parameters``, to which lifted literals are added."""
+        """Start a run. The literals that were extracted from the text join ``parameters``."""
         self.batches = self.steps = 0
         self._parameters: Mapping[str, Any] = {**parameters, **prepared.literals}
         self._missing = prepared.shape.analysed.parameters - self._parameters.keys()
         self._inner_statement = partial(BatchedStatement, now=now, random=random, limits=limits)
-        self._inner: BatchedStatement | None = None  # the statement of the running periodic call
+        # Runs the current ``apoc.periodic`` call, if one is in progress.
+        self._inner: BatchedStatement | None = None
         self._budget = Budget(limits)
         self._context = Context(
             Root.empty(), self._parameters, now, random, self._budget.check, self._budget
@@ -171,7 +173,7 @@ class BatchedStatement:
         self._counters = Counters()
         self._result: Result | None = None
         self._at = 0  # the piece that is being run
-        self._held: list[Chunk] = []  # rows that the body has given
+        self._held: list[Chunk] = []  # the output rows of the batched subquery so far
         self._source: _RowBatcher | None = None
         self._body: PieceExecutable | None = None
         self._argument = ONE_ROW  # the input rows of the current batch or the next piece
@@ -216,14 +218,17 @@ class BatchedStatement:
         return restricted(root(), self._restrictions, writes=False)
 
     def _rows_of(self, shape: Shape, root: Root) -> _RowBatcher:
-        """The rows of a piece that only reads, as they are asked for, from one root."""
+        """Stream the rows of a read-only piece lazily, all from the snapshot ``root``."""
         executable = shape.fitting(root, RunValues(self._parameters, self._context.now))
         context = replace(self._context, root=root, cache={})
         execution = Execution(context, self._budget, self._argument, self._chunk_rows)
         return _RowBatcher(executable.operator.stream(execution), executable.fields)
 
     def _begin(self, shape: PieceShape, root: Root) -> BatchStep | None:
-        """Get the rows for a body. Clauses that write before a periodic call are a step."""
+        """Start the piece that produces the input rows of a batched subquery or periodic call.
+
+        If the piece writes, it needs its own transaction, and is returned as a step.
+        """
         body = self._pieces[self._at + 1].executable(root)
         assert isinstance(body, PieceExecutable)
         self._body = body
@@ -241,7 +246,7 @@ class BatchedStatement:
     def _next_of_call(
         self, arguments: str, outcome: str, root: Callable[[], Root]
     ) -> BatchStep | None:
-        """The next step of a periodic call, which is run for one row after another."""
+        """Return the next step of an ``apoc.periodic`` call, which runs once per input row."""
         assert self._source is not None and self._body is not None
         while True:
             if self._inner is None:
@@ -289,7 +294,7 @@ class BatchedStatement:
         return None
 
     def _hand_on(self) -> None:
-        """Pass the rows that the body has produced to the next piece, as its input."""
+        """Make the output rows of the batched subquery the input of the next piece."""
         self._argument = concat_chunks(self._held) if self._held else Chunk({}, 0)
         self._held = []
 
@@ -311,7 +316,7 @@ class BatchedStatement:
             )
         return value
 
-    # ----------------------------------------------------------------- what became of it
+    # ----------------------------------------------------------------- outcomes of steps
 
     def done(self, result: Result, name: str) -> None:
         """Record that the current step was committed, as the transaction ``name``."""
@@ -332,7 +337,7 @@ class BatchedStatement:
             for length, vectors in held
         ]
         batches = self._pieces[self._at].piece.batches
-        if batches is None:  # clauses that write before a periodic call
+        if batches is None:  # the step ran the writing clauses before an apoc.periodic call
             self._source = _RowBatcher(iter(chunks), result.fields)
             self._at += 1
             return
@@ -382,7 +387,7 @@ class BatchedStatement:
         seen = self._seen(lambda: root)
         return notifications_of(self._prepared, seen) if self._prepared.shape.remarks else ()
 
-    # ----------------------------------------------------------------- rows for what follows
+    # ----------------------------------------------------------------- rows for the next piece
 
     def _keep_nulls(self, batches: InTransactions, status: dict[str, Any]) -> None:
         """Pass on the input rows of a failed batch, with nulls in the body's output columns."""

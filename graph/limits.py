@@ -28,22 +28,24 @@ __all__ = [
     "WRITE_SET_OPERATIONS_MAX",
 ]
 
-# Ids stay exact when a client keeps them as double, and a chunk number stays a small integer.
+# The limit on ids. Below it, ids stay exact in a client that stores them as doubles, and chunk
+# numbers stay small integers.
 ID_MAX = 2**48
 
-# Labels, types and keys are never forgotten, and each may own a column: a client that makes
-# names from data must be stopped before the catalog is larger than the graph. All of them may stand
-# on one node, and a write set counts them in two bytes.
+# The limit on names in the catalog. Labels, types and keys are never removed, and each may own a
+# column, so a client that generates names from data must be stopped before the catalog outgrows the
+# graph. One node may use all of the names, and a write set stores their count in two bytes.
 CATALOG_NAMES_MAX = 65_535
 
-# A name is written with a length of two bytes.
+# The length of a name is stored in two bytes.
 NAME_BYTES_MAX = 65_535
 
-# A string, byte array or list, encoded. Larger values belong in a file store.
+# The maximum encoded size of a string, byte array or list. Larger values belong in a file store.
 VALUE_BYTES_MAX = 64 * 1024 * 1024
 LIST_LENGTH_MAX = 8 * 1024 * 1024
-# Maps and lists within one another in a property value. Each server walks such a value by recursion
-# and in one piece. Results and change events wrap it in further levels, which drivers must read.
+# Limits on the nested maps and lists in a property value. Each server traverses the value
+# recursively and without interruption. Results and change events wrap the value in further levels,
+# which drivers must still be able to read.
 NESTED_LEVELS_MAX = 32
 NESTED_MEMBERS_MAX = 256 * 1024
 
@@ -52,18 +54,19 @@ NESTED_MEMBERS_MAX = 256 * 1024
 CHANGE_LOG_BYTES_MAX = 512 * 1024 * 1024
 
 INDEXES_MAX = 4_096
-# The constraints of element types count apart: each declared property has one or two.
+# The constraints that the element types of a graph type imply have a separate limit, because each
+# declared property needs one or two.
 DEPENDENT_CONSTRAINTS_MAX = 65_536
 INDEX_PROPERTIES_MAX = 16
 
-# Each write asks every trigger of its database whether it fires.
+# The limit is low because each write checks every trigger of its database.
 TRIGGERS_MAX = 100
 # The limit on the total length of a trigger's name, statement and parameters. It is low enough for
 # the engine to cache the statement's plan.
 TRIGGER_CHARS_MAX = 16_000
 
-# One transaction: larger imports come in batches, so that a log entry can be sent and applied
-# without holding up the others.
+# The limits of one transaction. Larger imports must come in batches, so that a log entry can be
+# sent and applied without holding up other entries.
 WRITE_SET_OPERATIONS_MAX = 8 * 1024 * 1024
 WRITE_SET_BYTES_MAX = 1024 * 1024 * 1024
 OPERATION_ROWS_MAX = 16 * 1024 * 1024
@@ -75,5 +78,5 @@ SNAPSHOT_SECTION_BYTES_MAX = 16 * 1024 * 1024 * 1024
 # with the square of the steps, and it cannot be cancelled. A MERGE takes three to six steps.
 PLAN_STEPS_MAX = 10_000
 
-# A running plan nests one generator in the other, and the interpreter allows about 1,000 frames.
+# A running plan nests one generator per level, and Python allows about 1,000 stack frames.
 PLAN_DEPTH_MAX = 300

@@ -30,9 +30,9 @@ class Position(NamedTuple):
 
 
 class Notification(NamedTuple):
-    """A notification about a query. It is hashable, so that equal answers share bytes."""
+    """A notification about a query. It is hashable, so that encoded replies can be cached."""
 
-    code: str  # behind "Neo.ClientNotification."
+    code: str  # without the prefix "Neo.ClientNotification."
     title: str
     description: str
     category: str
@@ -76,7 +76,7 @@ VECTOR_NOT_INDEXED = "Schema.VectorNotIndexed"
 
 
 def wrong_dimensions(index: str, key: str, wanted: int, length: int) -> Notification:
-    """The warning that a statement has stored a vector which its index does not take."""
+    """Build the warning that a stored vector has the wrong length for its index."""
     why = (
         f"The vector index '{index}' takes vectors of length {wanted}, but at least one `{key}` has"
         f" length {length}. It is stored, but no search finds it. Set a vector of the right length."

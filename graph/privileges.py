@@ -34,7 +34,8 @@ __all__ = [
     "restrictions_of",
 ]
 
-# No entity has this property, so its removal only takes a lock. That counts as no new name.
+# A reserved property key that no entity has. Removing it from an entity changes nothing, and only
+# locks the entity. Using this key does not count as creating a new property name.
 LOCK_KEY = "\x01lock"
 
 
@@ -103,7 +104,7 @@ def privileges(
     )
 
 
-# The entities with a label or type for which a condition is true. Either may be None, for all.
+# Selects the entities that have a label or type and satisfy a condition. None matches any.
 Case = tuple[str | None, PropertyCondition | None]
 _Given = tuple[Privilege, PropertyCondition | None]
 
@@ -143,7 +144,7 @@ class AccessRule:
 
     @cached_property
     def candidates(self) -> frozenset[str] | None:
-        """An allowed entity has one of these labels or types. None: it may have any."""
+        """The labels or types that the grants name, or None if a grant applies to all."""
         names = [name for name, _ in self.grants]
         return None if None in names else frozenset(filter(None, names))
 
@@ -156,7 +157,7 @@ class AccessRule:
         return self.granted is None or not self.granted.isdisjoint(names)
 
     def may_allow(self, type: str) -> bool:
-        """Whether a relationship of this type is allowed if it has suitable values."""
+        """Whether relationships of this type can be allowed, subject to property conditions."""
         return type not in self.denied and (self.candidates is None or type in self.candidates)
 
 
@@ -169,14 +170,19 @@ class Restrictions:
     new_labels: bool = True
     new_types: bool = True
     new_keys: bool = True
-    # Whether SET may change a property that the user cannot read. In a branch it may not, since
-    # the branch would then differ from its base unless the user has guessed the value.
+    # Whether SET may change a property that the user cannot read. This is forbidden in a branch:
+    # the user could test a guess of the hidden value by setting it, and checking whether the branch
+    # now differs from its base.
     sets_hidden: bool = True
     # The privileges to traverse and to read that depend on a property's value.
     conditional: frozenset[tuple[Privilege, PropertyCondition]] = frozenset()
 
     def rule(self, action: GraphAction, *, of_nodes: bool, key: str | None = None) -> AccessRule:
-        """The rule for an action. ``key`` is for READ and SET PROPERTY; None: any key not named."""
+        """Return the rule for an action on nodes or on relationships.
+
+        ``key`` is the property for READ and SET PROPERTY. None selects the default rule, which
+        applies to all keys that no privilege names.
+        """
         rules = self._rules
         return rules.get((action, of_nodes, key)) or rules[action, of_nodes, None]
 
@@ -238,7 +244,7 @@ def _rule(given: Sequence[_Given]) -> AccessRule:
 
 @lru_cache(maxsize=1_024)
 def _interned(restrictions: Restrictions) -> Restrictions:
-    """One object for equal restrictions, so that caches need not compare their privileges."""
+    """Intern equal restrictions, so that caches need not compare their privileges."""
     return restrictions
 
 

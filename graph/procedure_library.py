@@ -81,7 +81,7 @@ def procedure_library(
         "@dbms.components": components_25(callable_ones["dbms.components"]),
         **SUMMARIES.procedures,
         **HIDDEN.procedures,
-        LOAD_CSV: load,  # the reader behind the clause: see ``procedures/load_csv.py``
+        LOAD_CSV: load,  # implements LOAD CSV: see ``procedures/load_csv.py``
     }
     found = with_user_functions(found, functions, SHOW_COLUMNS["functions"])
     signatures = {

@@ -4,7 +4,8 @@ A condition tests one property with Cypher's three-valued logic, and its privile
 where the result is true. So neither a grant nor a denial applies to an entity that lacks the
 property, unless the condition is IS NULL. ``restricted/value_tests.py`` evaluates conditions.
 
-The command imports this module at its start, so the codec, which needs NumPy, is imported on use.
+The command-line tool imports this module at start-up. The value codec needs NumPy, so it is
+imported lazily.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 __all__ = ["ROLES", "USERNAME", "PropertyCondition", "operand_of"]
 
-# Operands that stand for a value of the user, until ``for_user`` replaces them.
+# Placeholders for the current user's name and roles. ``for_user`` substitutes the values.
 USERNAME: Final = "username()"
 ROLES: Final = "roles()"
 
@@ -44,7 +45,7 @@ class PropertyCondition(NamedTuple):
         return self._replace(operand=operand_of(sorted(roles) if self.operand == ROLES else name))
 
     def encode(self) -> str:
-        """The text that the log and snapshots hold."""
+        """Serialise the condition for the log and for snapshots."""
         return json.dumps(self)
 
     @staticmethod

@@ -45,7 +45,8 @@ __all__ = ["ReadSet", "read_set_of"]
 _ANY = None
 Names = set[str | None]
 
-# Syntax that reads no more than its parts do. Labels of the nodes that are seen count as read.
+# Syntax nodes that add nothing to the read set beyond what their children read. Label tests are
+# among them, because the labels of every node that a statement sees already count as read.
 _TRANSPARENT = frozenset(
     {
         s.AnyLabel,
@@ -110,7 +111,8 @@ _TRANSPARENT = frozenset(
 # The procedures that do not look at the graph.
 _WITHOUT_READS = (LOAD_CSV, "apoc.util.sleep")
 _SCALARS = frozenset({type(None), bool, int, float, str})
-# The maximum number of cells of a batch to search for entities. The search blocks other writes.
+# The maximum number of values (rows times columns) in a batch that are scanned for entities. The
+# scan blocks other writes.
 _LISTED_CELLS_MAX = 200_000
 _NAMED_KEY = (s.Property, s.SetProperty, s.RemoveProperty)
 _ANY_KEY = (s.AddToMap, s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicProperty)
@@ -120,17 +122,20 @@ _ANY_KEY = (s.AddToMap, s.Index, s.SetProperties, s.SetDynamicProperty, s.Remove
 class ReadSet:
     """The part of the graph on which a statement's outcome can depend.
 
-    An empty read set is that of a schema change, which only another schema change disturbs.
+    A schema change has an empty read set, and so conflicts only with another schema change.
     """
 
     everything: bool = False
     labels: Names = field(default_factory=set)  # the statement sees all nodes with these labels
-    types: Names = field(default_factory=set)  # it sees these types' relationships and their ends
-    keys: Names = field(default_factory=set)  # the properties that it reads or writes
-    given: bool = False  # it has input rows that may hold any existing entity
+    # The statement sees all relationships of these types, and their end nodes.
+    types: Names = field(default_factory=set)
+    keys: Names = field(default_factory=set)  # the properties that the statement reads or writes
+    given: bool = False  # whether its input rows may hold any existing entity
     nodes: set[int] = field(default_factory=set)  # the nodes in its input rows, if known
-    relationships: set[int] = field(default_factory=set)  # in those rows; it sees their ends too
-    deletes: bool = False  # if so, it depends on all relationships of the nodes that it sees
+    # The relationships in the statement's input rows. The statement also sees their end nodes.
+    relationships: set[int] = field(default_factory=set)
+    # A statement that deletes depends on all relationships of the nodes that it sees.
+    deletes: bool = False
     mentioned: Names = field(default_factory=set)  # the labels and types in all its patterns
 
     def resembles(self, other: ReadSet) -> bool:

@@ -1,4 +1,4 @@
-"""Runs a part of a read that another process has divided (``cypher/operators/gather.py``).
+"""Runs one part of a parallel read for another process (``cypher/operators/gather.py``).
 
 The task holds the plan, since two processes may plan one statement differently. It also holds the
 user's restrictions, so that all parts see the same graph even if a privilege has changed since.
@@ -32,7 +32,9 @@ _PLANS_MAX = 16
 def run_task(
     task: bytes, root: Root, limits: QueryLimits, thread_seconds: Callable[[], float]
 ) -> bytes:
-    """A task's outcome, for ``WorkerPart.finish``. ``root`` is the sender's state of the graph.
+    """Run a task, and return its encoded outcome for ``WorkerPart.finish``.
+
+    ``root`` must be the same state of the graph that the sender of the task reads.
 
     Raises:
         GraphError: the part has failed, or has rows that cannot be sent.
@@ -47,7 +49,7 @@ def run_task(
     )
     parameters, now, begun = unpack_value(msgpack.decode(asked.given))
     graph = restricted(root, limits.restrictions, writes=False)
-    unused = Random(0)  # noqa: S311  # a pure plan draws nothing
+    unused = Random(0)  # noqa: S311  # a pure plan uses no random numbers
     context = Context(graph, parameters, now, unused, begun=begun)
     context.refuses_float_sums = asked.refuses_float_sums
     run = PartRun(context, limits, is_profiled=asked.is_profiled)

@@ -43,11 +43,11 @@ class Result(Struct, eq=False):
     _batches: Iterator[Batch]
     query_type: str
     counters: Counters | None = None
-    describe: Callable[[], dict[str, Any]] | None = None  # makes ``plan``
+    describe: Callable[[], dict[str, Any]] | None = None  # computes the ``plan`` property
     profiled: bool = False  # whether ``plan`` is a profile (with rows) and not only a plan
-    vectors: Callable[[int], VectorBatch] | None = None  # serves ``next_vectors``
-    held: Sequence[Batch] | None = None  # all that ``chunks`` gives, where it is there already
-    # The notifications of the run itself, which a read adds to while its rows are taken.
+    vectors: Callable[[int], VectorBatch] | None = None  # implements ``next_vectors``
+    held: Sequence[Batch] | None = None  # all batches, if they are already materialised
+    # The notifications that arose during execution. A read can add more while its rows are pulled.
     met: Sequence[Notification] = ()
     _notifications: tuple[Notification, ...] = ()
 
@@ -85,7 +85,7 @@ class Result(Struct, eq=False):
 
     @property
     def plan(self) -> dict[str, Any] | None:
-        """The plan for EXPLAIN and PROFILE; of a PROFILE it is complete after the last row."""
+        """The plan for EXPLAIN and PROFILE. A profile is complete only after the last row."""
         return None if self.describe is None else self.describe()
 
     @property

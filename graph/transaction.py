@@ -70,7 +70,8 @@ SCHEMA_AFTER_WRITE = "Neo.ClientError.Transaction.ForbiddenDueToTransactionType"
 _DEFAULT_LIMITS = QueryLimits()
 # The number of tracked cursors at which finished ones are pruned.
 _CURSORS_CHECKED = 64
-# The limit on pending steps before they are applied to the root. Some overlay reads scan them all.
+# Pending write steps are applied to the root once there are more than this, because some reads of
+# the overlay scan all of them.
 _PENDING_STEPS_MAX = 256
 
 
@@ -148,7 +149,8 @@ class Transaction:
         self._allocator = allocator
         # The next statement's limits. A replacement must have the same restrictions.
         self.limits = limits
-        # Memory reserved for writes, each with the step count at the end of its statement.
+        # The memory reserved by each writing statement, paired with the number of steps that
+        # ``write_set`` had when that statement ended.
         self._loans: tuple[tuple[int, Loan], ...] = ()
         self.began = now
         self._clock = clock
@@ -156,7 +158,10 @@ class Transaction:
         self._cursors: list[weakref.ref[_ReadCursor]] = []
 
     def take_writes(self, other: Transaction, steps: int, merges: int) -> None:
-        """Begin with the first writes of another transaction, which the root has already."""
+        """Adopt a prefix of another transaction's write set, which the root already contains.
+
+        The prefix consists of the first ``steps`` steps and the first ``merges`` MERGE records.
+        """
         whole = other.write_set
         self.write_set = WriteSet(whole.steps[:steps], whole.merged[:merges])
         self._loans = tuple(pair for pair in other._loans if pair[0] <= steps)
@@ -173,7 +178,10 @@ class Transaction:
 
     @property
     def fork(self) -> Root | None:
-        """The fork of a shared root with all writes; None as long as all of them are pending."""
+        """The transaction's private root with all its writes, or None if it has not forked yet.
+
+        A shared root is not forked as long as all writes are still pending in the overlay.
+        """
         return None if self._shared else stored_root(self.root)
 
     def run_small(
@@ -183,7 +191,7 @@ class Transaction:
         *,
         may_wait: bool = False,
     ) -> Result | None:
-        """Run a statement by its generated function, within milliseconds; its rows are ``held``.
+        """Run a small statement as generated code, within milliseconds, and buffer all its rows.
 
         Returns None, with nothing done, if the statement is not known to be small, turns out large,
         or fails. ``run`` then runs it, or reports the error. With ``may_wait``, it may call users'
@@ -223,7 +231,7 @@ class Transaction:
         merged: Mapping[str, Any] = parameters or {}
         if prepared.literals:
             merged = {**merged, **prepared.literals}
-        self.failed = True  # until it has succeeded
+        self.failed = True  # reset below if the statement succeeds
         expected = prepared.shape.analysed.parameters
         if not expected <= merged.keys() and prepared.mode is not Mode.EXPLAIN:
             # Fail even if no row needs the value yet, since the first such row would fail anyway.
@@ -253,7 +261,8 @@ class Transaction:
             return self._in_transactions(prepared, parameters)
         values = RunValues(parameters, self.began)
         if prepared.mode is Mode.RUN:
-            # All parts of a read need the same plan, whatever their servers have run before.
+            # All partitions of a read need the same plan, regardless of what their servers ran
+            # before. So a partitioned read is not planned for its parameter values.
             executable = prepared.shape.fitting(self.root, values if part[1] == 1 else None)
         else:
             executable = prepared.shape.explained(self.root, values)
@@ -327,14 +336,14 @@ class Transaction:
             steps = self.write_set.steps[steps_before:]
             result.met = length_warnings(self._overlay or self.base, self.base.schema, steps)
         if shape.remarks or self.base.schema.enforcing:
-            # A name that the base does not know may be among the pending changes.
+            # A name that ``base`` reports as unknown may have been created by a pending change.
             result.notifications = notifications_of(prepared, self.base)
             if result.notifications and self._overlay and self._overlay.has_new_names:
                 result.notifications = notifications_of(prepared, self.root)
         return result
 
     def _writable(self) -> Overlay:
-        """The overlay with all pending changes, or a new one over a root that has them."""
+        """Return the overlay to write to. Pending changes are applied before a new one is made."""
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         if self._overlay is None or (
             self._pending and len(self._pending.steps) > _PENDING_STEPS_MAX
@@ -352,7 +361,7 @@ class Transaction:
         memory = self.limits.memory
         if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
             self._overlay = None
-            return None  # the operators will report the error
+            return None  # the statement is rerun by the operators, which report the error
         if self._pending is not None:
             self._pending.extend(write_set)
         elif (self._explicit or self._shared) and self.limits.restrictions is None:
@@ -364,7 +373,7 @@ class Transaction:
                 self.base.apply(write_set, partial=self._explicit)
             except CorruptionError:
                 raise
-            except GraphError:  # a rejected write; the operators will report the error
+            except GraphError:  # rejected: the rerun by the operators reports the error
                 return None
         self.write_set.extend(write_set)
         return counters
@@ -394,7 +403,7 @@ class Transaction:
             chunks = executable.operator.stream(execution)
         cursor = _ReadCursor(chunks, executable.fields, execution)
         if not self.read_only:
-            # A write that comes while rows are left must not change this root.
+            # Track the cursor, so that a later write forks the root while rows are still unread.
             if len(self._cursors) >= _CURSORS_CHECKED:
                 self._cursors = [ref for ref in self._cursors if _open(ref)]
             self._cursors.append(weakref.ref(cursor))
@@ -507,7 +516,7 @@ class Transaction:
     def _add(self, write_set: WriteSet) -> None:
         if write_set.empty:
             return
-        if write_set.has_schema:  # a procedure can change it in the midst of a query
+        if write_set.has_schema:  # a procedure can change the schema in the middle of a query
             if write_set.has_data or self.write_set.has_data:
                 raise GraphError(
                     "A transaction that writes data cannot change indexes or constraints; use"
@@ -524,7 +533,7 @@ class Transaction:
         self.write_set.extend(write_set)
 
 
-# Rows of a read that become Python values in one go.
+# The number of rows of a read that are converted to Python values at a time.
 MATERIALISED_ROWS = 256
 
 
@@ -549,7 +558,8 @@ class _ReadCursor:
         self._budget = execution.budget
         self._share = CacheShare(execution.budget.left_bytes)
         self._fields = fields
-        # In pieces, so that the first rows can leave before the last of their chunk are values.
+        # Chunks are split into pieces, so that the first rows can be sent before the whole chunk
+        # has been converted to Python values.
         self._rows = [MATERIALISED_ROWS]
         self._chunks = _pieces(by_bytes(chunks, None, execution), self._rows)
         self.finished = False
@@ -622,7 +632,7 @@ def _materialised(
 
 
 def _drained(cursor: _ReadCursor) -> Iterator[Batch]:
-    """Runs a read that gives no columns (a procedure without results) and gives no rows."""
+    """Run a read without columns, such as a void procedure, to its end, and yield no rows."""
     for _ in cursor:
         pass
     yield from ()

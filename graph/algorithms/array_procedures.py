@@ -1,8 +1,9 @@
 """``rayft.arrays.*``: subgraphs, samples and walks as arrays, for the Python handle.
 
-One call gives the structure and the features, so both are of one state. Each row is a page of a
-named array: its NumPy type, its shape, and its bytes or a list of its objects. A feature is two
-arrays: ``has node KEY`` says which nodes have the property, and ``node KEY`` has their values.
+One call gives the structure and the features, so both come from the same snapshot. Each row is a
+page of a named array: its NumPy type, its shape, and its bytes or a list of its objects. A feature
+is two arrays: ``has node KEY`` says which nodes have the property, and ``node KEY`` has their
+values.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ __all__ = ["ARRAY_PROCEDURES"]
 
 # Sampling one node's neighbours takes time quadratic in the fan-out.
 FAN_OUT_MAX: Final = 1_000
-# A step has a fixed cost, however few walks there are.
+# The maximum length of a random walk. Each step has a fixed cost, even with few walks.
 STEPS_MAX: Final = 100_000
 _PAGE_BYTES: Final = 1 << 20
 # The number of property values that are read between two checks of the time and memory limits.
@@ -129,7 +130,10 @@ def _with_features(
 
 
 def _feature(root: GraphReads, entity: str, key: str, ids: IntArray) -> tuple[Array, Array]:
-    """Which entities have a property, and their values. Packed lists are not unpacked."""
+    """Return a mask of the entities that have a property, and the values of those entities.
+
+    Lists that are stored as packed arrays are not converted to Python lists.
+    """
     rule = IndexInfo("", VECTOR, entity, "", (key,))
     if (matrix := root.stored_matrix(rule, key, ids)) is not None:
         return np.ones(len(ids), np.bool_), matrix

@@ -1,8 +1,8 @@
 """The table of algorithms for ``algo.*`` and ``gds.*``, with their options, outputs and costs.
 
-``run_here`` runs a ``Job`` in this process. Whoever has other processes hands in another runner,
-which sends a job there (its arrays and options are plain data) and may ask ``work`` whether that
-pays.
+``run_here`` runs a ``Job`` in this process. A caller with worker processes supplies its own runner,
+which can send a job to a worker, since its arrays and options are plain data. ``Job.work`` helps to
+decide whether that is worthwhile.
 
 A result has arrays as columns. If ``"summary"`` is wanted, some results also have under that key a
 dictionary of plain values about the whole run, such as the number of iterations.
@@ -69,7 +69,9 @@ _USUAL_MEMORY = _linear(64, 48)
 
 @dataclass(frozen=True, slots=True)
 class Algorithm:
-    """A graph algorithm. Each of its ``outputs`` has a name, a kind, and a column of ``run``.
+    """A graph algorithm.
+
+    Each entry of ``outputs`` is (output name, type, column in the result of ``run``).
 
     ``passes``: about how often a run looks at every relationship. ``nodes`` names the options
     that hold nodes, and ``properties`` the option that names properties of nodes. ``memory``
@@ -104,7 +106,8 @@ def run_here(job: Job, budget: Budget) -> Columns:
         GraphError: see the algorithm; LimitError when time or memory is used up.
     """
     algorithm, options = ALGORITHMS[job.algorithm], dict(job.options)
-    if algorithm.properties and options[algorithm.properties]:  # the last release sends lists
+    # Servers of the previous release send property values as lists, which are converted here.
+    if algorithm.properties and options[algorithm.properties]:
         options[algorithm.properties] = [
             (*names, node_values.of_list(names[0], given, budget) if type(given) is list else given)
             for *names, given in options[algorithm.properties]
@@ -118,7 +121,8 @@ def run_here(job: Job, budget: Budget) -> Columns:
 def run_charged(runner: Runner, job: Job, budget: Budget) -> Columns:
     """Run a job, and release its working memory. Its result stays charged to the budget."""
     used = budget.used_bytes
-    # Only this process can read the pages, and its other threads run between them.
+    # A paged graph reads from the store, which only this process can do. Other threads get to run
+    # between two pages.
     columns = (run_here if isinstance(job.graph, PagedGraph) else runner)(job, budget)
     budget.release(budget.used_bytes - used)
     budget.charge(result_bytes(columns))
@@ -172,7 +176,8 @@ def _fixed(passes: float) -> Callable[[Job], float]:
     return lambda job: passes
 
 
-# SciPy's searches never release the GIL, so their cost is rated higher than their running time.
+# The cost of one SciPy graph search, in passes over the graph. It is rated higher than its running
+# time, because these searches never release the GIL.
 _ONE_SEARCH = 10.0
 
 
@@ -190,13 +195,13 @@ def _from_sources(job: Job) -> float:
 
 
 def _leiden_passes(job: Job) -> float:
-    """Leiden's work in passes over the graph: a hundred for each iteration, and the levels."""
+    """Leiden's work in passes over the graph: 100 per iteration, plus 200 for the levels."""
     trials, iterations, _ = leiden.effort(len(job.graph.sources))
     return 100.0 * trials * iterations + 200
 
 
 def _fast_rp_passes(job: Job) -> float:
-    """FastRP's work in passes over the graph. Eight numbers of a vector count as one step."""
+    """FastRP's work in passes over the graph. A product costs one pass per 8 dimensions."""
     features = sum([node_values.width(values) for _, values in job.options["features"] or ()])
     products = len(job.options["iteration_weights"]) + 1 + features / 16
     return float(products * (job.options["dimension"] or 0) / 8 + 20 * features)
@@ -435,7 +440,7 @@ _PATHS = (
             Option("target", "targets", "nodes", aliases=("targetNode",)),
             Option("k", "k", "integer", 1, low=1),
         ),
-        # A path takes some thousand steps of Python, however small the graph is.
+        # Each path also costs thousands of interpreted Python steps, however small the graph is.
         lambda job: (
             job.options["k"] * (_ONE_SEARCH + 1e5 / (job.graph.count + len(job.graph.sources) + 1))
         ),

@@ -1,11 +1,11 @@
 """Communities: label propagation and Louvain.
 
-Both let nodes move to the community where their neighbours are. How much a node has to do with each
-community is a product of the matrix of relationships with the matrix of memberships, so a step is
-done for many nodes at once. Nodes that move at the same time do not see each other's move and
-could change places for ever. Two rules prevent it (Lu, Halappanavar and Kalyanaraman, *Parallel
-heuristics for scalable community detection*, 2015): nodes take turns in groups, and of two nodes
-that are alone only the one with the larger label joins the other.
+Both let nodes move to the community where their neighbours are. The weight from each node to each
+community is the product of the adjacency matrix and the membership matrix, so a step is done for
+many nodes at once. Nodes that move at the same time do not see each other's move and could change
+places for ever. Two rules prevent it (Lu, Halappanavar and Kalyanaraman, *Parallel heuristics for
+scalable community detection*, 2015): nodes take turns in groups, and of two nodes that are alone
+only the one with the larger label joins the other.
 
 Chance plays no part: the same graph gives the same communities on every server.
 
@@ -60,7 +60,7 @@ class _Ties(NamedTuple):
 
     filled: npt.NDArray[np.int64]  # nodes (positions in the group) that have neighbours
     starts: npt.NDArray[np.int64]
-    rows: npt.NDArray[np.int64]  # for each tie, its place in ``filled``
+    rows: npt.NDArray[np.int64]  # for each (node, community) pair, the node's index in ``filled``
     labels: Labels
     weights: FloatArray
 
@@ -128,7 +128,7 @@ def diagonal(values: FloatArray) -> Any:
 
 
 def _initial_labels(seeds: IntArray) -> Labels:
-    """Labels in the order of the seeds, followed by a label for each node without a seed."""
+    """Number the initial communities in seed order, then give each unseeded node its own."""
     seeded = seeds >= 0
     labels = np.empty(len(seeds), dtype=np.int32)
     values, labels[seeded] = np.unique(seeds[seeded], return_inverse=True)
@@ -241,7 +241,7 @@ def louvain(graph: Graph, options: Options, budget: Budget, wanted: Collection[s
 
 
 def louvain_levels(matrix: Any, options: Options, budget: Budget) -> tuple[list[Labels], bool]:
-    """The communities of all nodes at each level, and whether a further level would merge none."""
+    """Return each node's community at each level, and whether the method has converged."""
     levels: list[Labels] = []
     seeds = options.get("seeds")
     initial = None if seeds is None else _initial_labels(seeds)
@@ -315,8 +315,9 @@ def _move(
 ) -> int:
     """Move each node of a group to the community with the best gain, and count the moves.
 
-    The gain of node i in community C is, up to what is the same for all C, its ties to C without
-    itself, less ``resolution * degree(i) * degree(C without i) / degree(all)``.
+    Apart from terms that are equal for all communities, the gain of node i in community C is the
+    weight between i and the other nodes of C, minus ``resolution * degree(i) * degree(C without i)
+    / degree(all)``.
     """
     budget.check()
     nodes, matrix, loops = part

@@ -39,7 +39,8 @@ _CHECKED_EVERY = 4_096
 def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Find the weakly connected components, which ignore the direction of relationships."""
     budget.charge(24 * graph.count)
-    parents = np.arange(graph.count, dtype=np.int32)  # none is greater than its child
+    # A union-find forest, in which no parent has a greater position than its child.
+    parents = np.arange(graph.count, dtype=np.int32)
     for page in graph.pages():
         near, far = _roots(parents, page.sources), _roots(parents, page.targets)
         while len(apart := np.flatnonzero(near != far)):

@@ -28,7 +28,8 @@ Matrix = npt.NDArray[np.float32]
 
 # The matrix cells that are processed between two budget checks. A block fits the processor's cache.
 _BLOCK_CELLS = 1 << 18
-# A random 16-bit number below this gives 1, and one as far from the top gives -1 (Achlioptas 2003).
+# One sixth of the 16-bit range. A random number in the lowest sixth becomes 1, one in the highest
+# sixth -1, and any other 0 (Achlioptas 2003).
 _SIXTH = 2**16 // 6
 _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
 
@@ -79,7 +80,7 @@ def fast_rp(graph: Graph, options: Options, budget: Budget, wanted: Collection[s
 
 
 def _row_sums(matrix: Any) -> Any:
-    """The sum of the magnitudes of each row's weights, parallel relationships one by one."""
+    """Sum the absolute weights of each row, without merging parallel relationships first."""
     rows = np.repeat(np.arange(matrix.shape[0]), np.diff(matrix.indptr))
     return np.bincount(rows, weights=np.abs(matrix.data), minlength=matrix.shape[0])
 
@@ -100,7 +101,7 @@ def _add_unit_vectors(sums: Matrix, vectors: Matrix, weight: float) -> None:
 
 
 def _initial_vectors(graph: Graph, degrees: Any, options: Options, budget: Budget) -> Matrix:
-    """Random vectors scaled by degree, whose last numbers are a projection of the features."""
+    """Build random vectors scaled by degree. Their last dimensions project the features."""
     dimension, seed = options["dimension"], options["seed"]
     random_width = dimension - int(dimension * options["property_ratio"])
     scales = (np.maximum(degrees, 1) ** float(options["normalization"])).astype(np.float32)
@@ -111,7 +112,7 @@ def _initial_vectors(graph: Graph, degrees: Any, options: Options, budget: Budge
     used = 0
     for name, values in options["features"] or ():
         features = node_values.as_matrix(name, values, budget)
-        # Each number of a feature has a random vector too, under an id that no node has.
+        # Each feature dimension gets its own random vector, from a negative id that no node has.
         ids = -1 - used - np.arange(features.shape[1])
         used += len(ids)
         budget.charge(16 * len(ids) * (dimension - random_width))

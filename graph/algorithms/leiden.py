@@ -56,7 +56,8 @@ def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
         alone = np.arange(graph.count, dtype=np.int32)
         return communities.hierarchy(graph, matrix, [alone], options, budget, wanted, True)
     budget.charge(working_bytes(graph))
-    # Theta is compared with weights, and must mean the same whatever their unit is.
+    # Normalise the weights to a mean of 1, so that the effect of theta is independent of their
+    # unit.
     matrix.data /= matrix.data.max()
     matrix.data /= matrix.data.mean()
     matrix.eliminate_zeros()

@@ -26,11 +26,12 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["local_search"]
 
-# Unbounded searches from more sources are a job, which may get a process of its own.
+# A search with more sources than this and no cost limit runs as a ``Job`` on a full projection,
+# which may get a process of its own.
 _SOURCES_MAX = 8
-# The fixed cost of a projection equals that of this many nodes and steps.
+# The fixed cost of building a projection, expressed as a number of nodes and edges.
 _PROJECTION_SIZE = 4_096
-# The spare memory for each node and step that further copies of a subgraph require.
+# The free memory per node and edge that is required before a subgraph is copied again.
 _COPY_BYTES = 256
 
 
@@ -63,7 +64,11 @@ def local_search(
 
 
 def _subgraph_for_job(call: Call, network: Network, sources: IntArray) -> Subgraph | None:
-    """All steps, if the sources reach many of them and only a job may give them to SciPy."""
+    """Return the whole searchable subgraph if the search should run as a ``Job``, else None.
+
+    A job is used if the sources reach at least a quarter of the nodes, the subgraph is too large
+    for one SciPy call in this process, and there is memory to copy it.
+    """
     stored = stored_root(call.root)
     if weighted_searches_per_call(stored.node_count + 2 * stored.relationship_count):
         return None
@@ -86,7 +91,10 @@ def _routes_job(whole: Subgraph, sources: IntArray, wanted: frozenset[str]) -> J
 def _shared_traversal(
     call: Call, network: Network, sources: IntArray, options: Options
 ) -> Columns | None:
-    """Search breadth first in one sorted subgraph, once earlier rows have projected as much."""
+    """Search breadth first in a copy of the whole subgraph that all input rows share.
+
+    Returns None until the projections for earlier rows have cost as much as that copy.
+    """
     if len(sources) != 1 or (compact := network.compact()) is None:
         return None
     whole = compact.subgraph
@@ -100,7 +108,10 @@ def _shared_traversal(
 
 
 def _nodes(root: GraphReads, options: Options, name: str) -> IntArray | None:
-    """The nodes in an option. Raises ``CypherArgumentError`` for one that is not selected."""
+    """Return the node ids in the option ``name``, or None if the option is not set.
+
+    Raises ``CypherArgumentError`` if a node does not exist or has none of the selected labels.
+    """
     if options[name] is None:
         return None
     ids = distinct(np.array(options[name], dtype=np.int64))
@@ -145,5 +156,5 @@ def _search(call: Call, options: Options) -> CheapestPaths:
     network = StoredNetwork(root, call.budget, (way,), rules)
     search = CheapestPaths(network, np.inf if cost is None else cost)
     call.memo["search"] = (way, labels, weight, cost), search
-    call.memo["projected"] = 0  # the nodes and steps that traversals have projected from it
+    call.memo["projected"] = 0  # counts the nodes and edges projected for this search so far
     return search

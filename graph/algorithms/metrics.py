@@ -93,7 +93,7 @@ class _Numbers:
         return self.compare(nodes[:, None], others)[:, 0]
 
     def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
-        # The shift moves the borders between the parts.
+        # A random rotation makes each call split the sorted nodes at different places.
         ordered = nodes[np.argsort(self._numbers[nodes], kind="stable")]
         return np.roll(ordered, rng.integers(len(nodes)))
 
@@ -150,7 +150,8 @@ class _DistanceMetric:
         self._vectors, self.width = vectors, vectors.shape[1]
 
     def compare(self, left: Array, right: Array) -> Array:
-        # The differences to a member of the group are small, so their squares lose few digits.
+        # Use a member of each group as the origin. The coordinates become small, so the sums of
+        # squares below lose little precision.
         origin = self._vectors[left[:, :1]].astype(np.float64)
         rows = self._vectors.take(left, axis=0) - origin
         columns = self._vectors.take(right, axis=0) - origin
@@ -203,7 +204,7 @@ class _Sets:
     def __init__(self, sets: Any, overlap: bool) -> None:
         self._sets, self._overlap = sets, overlap
         self._sizes = np.diff(sets.indptr).astype(np.float64)
-        # An item passes through several arrays of integers.
+        # The mean set size, times 8 because each item is copied into several integer arrays.
         self.width = 8 * (sets.nnz // len(self._sizes) + 1)
 
     def compare(self, left: Array, right: Array) -> Array:

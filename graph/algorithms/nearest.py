@@ -32,22 +32,24 @@ __all__ = ["knn", "steps", "working_bytes"]
 
 Array = npt.NDArray[Any]
 
-# Comparing all pairs is as fast as NN-descent up to this number of nodes per kept neighbour.
+# Comparing all pairs is as fast as NN-descent for up to ``_EXACT_NODES * k`` nodes, where k is the
+# number of neighbours kept per node.
 _EXACT_NODES = 400
 # The number of extra neighbours to keep for each node, and the minimum total. The search follows
 # these neighbours, and gets stuck with too few.
 _SPARE, _KEPT_MIN = 5, 15
-# The number of random orderings that initialise the search, and the maximum size of a stretch. Long
-# stretches are cheap, because each is one product of dense matrices.
+# The search starts from ``_ORDERS`` random orderings of the nodes. Each is cut into runs
+# (stretches) of up to ``_STRETCH_NODES`` nodes, within which all pairs are compared. Long runs are
+# cheap, because each is one product of dense matrices.
 _ORDERS, _STRETCH_NODES = 4, 1_024
-# The most nodes of each kind, new and old, that are compared around one node in an iteration.
+# The maximum number of new candidates, and of old ones, per node and iteration of NN-descent.
 _CANDIDATES_MAX = 60
 # The number of matrix cells in one block, and the working memory for each cell.
 _BLOCK_CELLS = 1 << 18
 _CELL_BYTES = 64
 # The maximum number of candidate neighbours (offers) that are buffered before a merge.
 _OFFERS_MAX = 1 << 18
-# The lower half of an entry of ``_NeighbourLists``, and the upper half of an empty one.
+# For entries of ``_NeighbourLists``: the mask of the low 32 bits, and the mark of an empty entry.
 _LOW, _EMPTY = (1 << 32) - 1, 1 << 32
 
 
@@ -133,13 +135,15 @@ class _NeighbourLists:
         # A copy of the neighbours. Each row is padded with its own node to a multiple of 8.
         self._known = np.repeat(nodes, kept // 8 * 8 + 8, axis=1)
         self.neighbours = self._known[:, :kept]
-        self.floors = np.full(count, -1, dtype=np.float32)  # the score that an offer must exceed
+        # For each node, the score that a candidate must exceed to enter its list.
+        self.floors = np.full(count, -1, dtype=np.float32)
         self._offers: list[tuple[Array, Array, Array]] = []
         self._waiting = 0
 
     def offer(self, nodes: Array, others: Array, scores: Array) -> None:
         """Buffer ``others`` as candidate neighbours of ``nodes`` until the next ``merge``."""
-        # Eight comparisons are read as one word, as NumPy is slow to reduce short rows.
+        # Drop candidates that are already neighbours. Eight booleans are tested as one 64-bit word,
+        # because NumPy is slow to reduce short rows.
         words = (self._known.take(nodes, axis=0) == others[:, None]).view(np.uint64)
         fresh = np.flatnonzero(reduce(np.bitwise_or, words.T) == 0)
         self._offers.append((nodes.take(fresh), others.take(fresh), scores.take(fresh)))
@@ -212,7 +216,8 @@ class _KnnSearch:
         """Compare each node with all others."""
         nodes = np.arange(self._count, dtype=np.int32)
         self._budget.charge(16 * self._count * self._width)
-        # A block has some tens of rows, because all nodes are gathered for each.
+        # Each block gathers the values of all nodes, so it has some tens of rows to share that
+        # cost.
         for block in self._blocks(self._count, self._count // 2):
             rows = nodes[block]
             scores = self._compare(rows[None], nodes[None])[0]
@@ -250,7 +255,8 @@ class _KnnSearch:
             scores = self._compare(nodes, nodes)
             floors = lists.floors.take(nodes)
             if floors.min() < 0:
-                # Only the best of a stretch can be kept. The node itself is one of them.
+                # Only a node's ``kept`` best matches in this run can enter its list, so raise the
+                # threshold to them. One more is counted because the node matches itself.
                 least = np.partition(scores, size - self.kept - 1)[:, :, size - self.kept - 1]
                 floors = np.maximum(np.nextafter(least, np.float32(-1)), floors)
             self._offer(nodes, nodes, scores, scores > floors[:, :, None], False)
@@ -263,7 +269,7 @@ class _KnnSearch:
         old, _ = self._around(~marked, candidates, rng)
         has_old = not marked.all()
         new, counts = self._around(marked, candidates, rng)
-        # A neighbour that the sample left out stays new.
+        # Clear the "new" bit of the sampled neighbours. Those that were not sampled keep it.
         lists.entries[counts < candidates] &= ~1
         crowded = np.flatnonzero(counts == candidates)
         for block in self._blocks(len(crowded), self.kept * candidates):
@@ -284,9 +290,9 @@ class _KnnSearch:
         return int(np.count_nonzero(lists.entries & 1))
 
     def _around(self, marked: Array, limit: int, rng: np.random.Generator) -> tuple[Array, Array]:
-        """For each node, a sample of the nodes that marked links connect it to, and their number.
+        """Sample up to ``limit`` forward and reverse neighbours per node, over ``marked`` links.
 
-        The places that are left over hold the node itself.
+        Returns the samples, each padded with the node itself, and their sizes.
         """
         from scipy import sparse
 
@@ -313,11 +319,16 @@ class _KnnSearch:
         floors = self._lists.floors.take(right)
         self._offer(left, right, scores, scores > floors[:, :height, None], False)
         if right.shape[1] > height:
-            floors[:, :height] = np.inf  # ``right`` begins with ``left``, which had its offers
+            # Skip the first nodes of ``right``: they are those of ``left``, which were handled
+            # above.
+            floors[:, :height] = np.inf
             self._offer(left, right, scores, scores > floors[:, None, :], True)
 
     def _offer(self, left: Array, right: Array, scores: Array, good: Array, back: bool) -> None:
-        """Offer each ``good`` pair to its node in ``left``, or with ``back`` in ``right``."""
+        """For each ``good`` pair, propose the right node as a neighbour of the left one.
+
+        With ``back``, propose the left node as a neighbour of the right one instead.
+        """
         height, breadth = left.shape[1], right.shape[1]
         cells = np.flatnonzero(good)
         rows = cells // breadth

@@ -1,7 +1,7 @@
 """Algorithms on common neighbours: triangle count, clustering coefficient and node similarity.
 
-Triangles are found by looking up, for each pair of neighbours of a node, whether it is a pair of
-neighbours itself.
+Triangles are found by looking up, for each pair of neighbours of a node, whether the two are
+adjacent.
 
 Common neighbours of all pairs are a product of sparse matrices. The product can be far larger than
 the graph (a hub makes a pair of every two of its neighbours), so it is made and used up by blocks
@@ -25,12 +25,12 @@ __all__ = ["METRICS", "similarity", "triangles"]
 
 
 METRICS = ("JACCARD", "OVERLAP", "COSINE")
-# Multiplications of one block; each may leave an entry of 12 bytes.
+# The maximum number of multiplications in one block. Each may produce a 12-byte matrix entry.
 _BLOCK_PRODUCTS = 1 << 22
 _ENTRY_BYTES = 48
 # The number of neighbour pairs that are tested in one batch.
 _BLOCK_PAIRS = 1 << 20
-# Cells of the hash table for each entry, and its greatest size (64 MiB).
+# The hash table that filters pairs has 16 one-byte slots per edge, and at most 2**26 (64 MiB).
 _TABLE_CELLS = 16
 _TABLE_BITS_MAX = 26
 
@@ -39,7 +39,7 @@ def _blocks(left: Any, right: Any, budget: Budget) -> Iterator[slice]:
     """Split the rows of ``left`` into blocks that bound the size of ``left[block] @ right``."""
     lengths = np.diff(right.indptr).astype(np.int64)
     sums = np.concatenate(([0], np.cumsum(lengths[left.indices])))
-    products = sums[left.indptr]  # of all rows before each
+    products = sums[left.indptr]  # for each row, the multiplications of all earlier rows
     low, count = 0, left.shape[0]
     while low < count:
         budget.check()
@@ -99,8 +99,8 @@ def _upwards(matrix: Any, order: npt.NDArray[Any]) -> Any:
 def _closed_pairs(matrix: Any, budget: Budget) -> npt.NDArray[np.int64]:
     """Count each node's triangles: pairs of entries (u, v), (u, w) that an entry (v, w) closes.
 
-    Most pairs are not closed. A table of bytes, at the hash of each entry, says so of nearly all of
-    them in one read; the rest is looked up among the sorted entries.
+    Most pairs are not closed. A hash filter rejects nearly all of those in one read. The remaining
+    pairs are looked up by binary search in the sorted entries.
     """
     count = matrix.shape[0]
     found = np.zeros(count, dtype=np.int64)
@@ -113,7 +113,8 @@ def _closed_pairs(matrix: Any, budget: Budget) -> npt.NDArray[np.int64]:
     budget.charge((1 << bits) + 24 * len(keys) + 64 * _BLOCK_PAIRS)
     table = np.zeros(1 << bits, dtype=np.bool_)
     table[_hashed(keys, bits)] = True
-    following = matrix.indptr[rows + 1] - np.arange(len(rows)) - 1  # partners of each entry
+    # Each entry is paired with the later entries of its row.
+    following = matrix.indptr[rows + 1] - np.arange(len(rows)) - 1
     pairs = np.concatenate(([0], np.cumsum(following)))
     low = 0
     while low < len(rows):
@@ -143,9 +144,9 @@ def _hashed(keys: npt.NDArray[np.int64], bits: int) -> npt.NDArray[np.uint64]:
 def similarity(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Compute the neighbourhood similarity of all pairs of nodes that share a neighbour.
 
-    With ``first`` and ``second``, for these pairs alone, and those without one too. Only nodes
-    with ``degree_min`` to ``degree_max`` neighbours are compared. ``bottom`` keeps the least
-    similar of each node instead of the ``top`` most similar. ``weighted`` makes Jaccard and
+    With ``first`` and ``second``, only the given pairs are scored, even if they share no neighbour.
+    Only nodes with ``degree_min`` to ``degree_max`` neighbours are compared. ``bottom`` keeps the
+    least similar of each node instead of the ``top`` most similar. ``weighted`` makes Jaccard and
     overlap add up the smaller weight of each common neighbour.
 
     Raises:

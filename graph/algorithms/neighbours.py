@@ -1,9 +1,10 @@
-"""The relationships that a sample or a walk may follow, as lists in the order of ``expand``.
+"""Adjacency lists for sampling and random walks, in the order that ``expand`` returns.
 
-Flat lists let a draw read only the drawn places. The store's own serve if nothing is left out of
-them. Otherwise the nodes are expanded, until that has cost as much as a flat copy of what the
-reader may follow. Such a copy is made through the reader's own view. It serves only the same
-restrictions and the same state of the relationships and labels, and counts towards ``COPIES``.
+With flat (CSR) lists, sampling reads only the chosen entries. The store's own lists are used if the
+call filters nothing out. Otherwise nodes are expanded on demand, until that has cost as much as
+building a filtered flat copy. The copy is built through the user's restricted view. It is reused
+only for the same restrictions and the same version of the relationships and labels, and counts
+towards the memory limit ``COPIES``.
 """
 
 from __future__ import annotations
@@ -33,23 +34,27 @@ __all__ = ["Neighbours"]
 _PIECE_ROWS: Final = 262_144
 # The fixed cost of one expansion, expressed as a number of relationships.
 _CALL_ROWS: Final = 2_000
-# The maximum number of selections that are cached for one version of the topology.
+# The maximum number of selections (labels, types, direction and restrictions) that are cached for
+# one version of the topology.
 _SELECTIONS_MAX: Final = 16
-# A copy has the id, the number and the mark of each node.
+# The bytes per node in a flat copy: its id, its dense number and a one-byte mark.
 _NUMBERED_BYTES: Final = 13
 
 
 @dataclass(slots=True)
 class _Account:
-    """A selection's flat copy, and the number of relationships expanded without that copy."""
+    """A cache entry: the flat copy of some adjacency lists, once it has been built.
+
+    ``debt`` counts the relationships expanded without the copy, which decides when to build it.
+    """
 
     copy: FlatCopy | None = None
     debt: int = 0
-    # It stays set if a limit stops the copying, so that no further call fails for that reason.
+    # Stays set if building the copy hits a limit, so that later calls do not retry and fail too.
     is_copying: bool = False
 
 
-# Threads replace an inner dictionary, and never change one.
+# For thread safety, the inner dictionaries are replaced and never modified.
 _accounts: WeakKeyDictionary[Topology, dict[Hashable, _Account]] = WeakKeyDictionary()
 
 
@@ -88,7 +93,11 @@ class Neighbours:
         return account.copy.lists if account.copy else None
 
     def pieces(self, nodes: IntArray) -> Iterator[tuple[int, FlatAdjacency, IntArray]]:
-        """Yield for consecutive rows of ``nodes``: the first row, lists, and their keys in them."""
+        """Yield the adjacency lists of ``nodes`` in consecutive batches.
+
+        Each item has the batch's offset in ``nodes``, the lists, and the keys under which the
+        batch's nodes are found in those lists.
+        """
         self.budget.check()
         if lists := self.flat():
             yield 0, lists, nodes
@@ -100,7 +109,7 @@ class Neighbours:
             yield first, lists, np.arange(len(counts))
 
     def _expanded(self, nodes: IntArray) -> Iterator[tuple[int, IntArray, IntArray, IntArray]]:
-        """Yield pieces: the first row, the degrees, the relationships and the neighbours."""
+        """Expand ``nodes`` in batches. Yield (offset, degrees, relationships, neighbours)."""
         totals = self.root.degree_bounds(nodes, self.direction, self.types).cumsum()
         if self._account is not None:
             self._account.debt += _CALL_ROWS + int(totals[-1])
@@ -120,7 +129,7 @@ class Neighbours:
         epochs = whole.topology.epoch, whole.table.epoch, whole.labels_members.epoch
         if whole.epoch in epochs or (root.restrictions is not None and not rules_by_names(root)):
             return None
-        # Numbers, unlike the names that a client sends, are few and small.
+        # The cache key uses label and type ids: unlike a client's names, ids are few and small.
         labels = self.labels and frozenset(map(root.label_id, self.labels))
         types = self.types and frozenset(map(root.type_id, self.types))
         key = epochs, root.restrictions, labels, types, self.direction

@@ -1,10 +1,10 @@
 """The values of a node property, for algorithms and projections: numbers, or lists of numbers.
 
-``Values`` are an array with one dimension for numbers, and with two for lists of one length. Other
-lists are ``Lists``. As in GDS, a missing integer is the least one, and a missing float is NaN.
+``Values`` is a 1-D array for numbers, a 2-D array for lists of equal length, and ``Lists`` for
+ragged lists. As in GDS, a missing integer is the minimum int64, and a missing float is NaN.
 
-A *column* has an entry for each node, so there other lists are arrays within an array of objects,
-and a missing list is None.
+A *column* has one entry per node. It stores ragged lists as an object array of arrays, in which a
+missing list is None.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ _MISSING_INTEGER = np.iinfo(np.int64).min
 _CELLS_AT_ONCE = 65_536
 # Nodes whose property is read at one time; each may have a long list.
 _PAGE_ROWS = 1_024
-_ARRAY_BYTES = 120  # of an array besides its numbers
+_ARRAY_BYTES = 120  # the overhead of one NumPy array, without its data
 _NUMBERS = frozenset((int, float))
 
 
@@ -75,8 +75,8 @@ def _unfit(name: str, value: Any) -> GraphError:
 class ValuesBuilder:
     """Collects the values of one property from Cypher's values.
 
-    ``unfit`` makes the error, of the property's name and a value that does not fit: a number does
-    not fit beside lists. With ``floats``, vectors of any type become lists of floats.
+    ``unfit(name, value)`` builds the error for an invalid value, such as a number where other nodes
+    have lists. With ``floats``, vectors of any type become lists of floats.
     """
 
     def __init__(
@@ -89,7 +89,7 @@ class ValuesBuilder:
     ) -> None:
         self._name, self._budget, self._unfit = name, budget, unfit
         self._vector_type = np.float64 if floats else None
-        self._pages: list[tuple[Array, Values]] = []  # each with its positions
+        self._pages: list[tuple[Array, Values]] = []  # (node positions, their values)
 
     def read(
         self, root: GraphReads, ids: Array, positions: Array, key: str, default: Any = None
@@ -139,7 +139,7 @@ class ValuesBuilder:
         return Lists(lengths, np.concatenate(rows or [[]], dtype=self._vector_type))
 
     def renumber(self, positions: Array) -> None:
-        """Move each value to the position that ``positions`` has for its present one."""
+        """Move the value at each position ``p`` to ``positions[p]``."""
         self._pages = [(positions[places], page) for places, page in self._pages]
 
     def build(self, chosen: Array) -> Values:
@@ -206,7 +206,7 @@ def holds_integers(values: Values) -> bool:
 
 
 def width(values: Values) -> int:
-    """How many numbers the first node has that has any."""
+    """The length of the first non-empty list, or 1 if the values are single numbers."""
     if isinstance(values, Lists):
         return int(next(iter(values.lengths[values.lengths > 0]), 0))
     return int(values.shape[1]) if values.ndim == 2 else 1
@@ -309,7 +309,7 @@ def is_present(values: Array) -> Array:
 
 
 def as_vector(values: Array) -> Vector:
-    """Convert one of the ``pieces`` of some values to a column of Cypher's values."""
+    """Convert an array to a column of Cypher values. Split large ones with ``pieces`` first."""
     if values.dtype == object:
         return objects([None if each is None else each.tolist() for each in values])
     if values.ndim == 2:

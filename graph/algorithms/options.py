@@ -1,8 +1,8 @@
 """Options of algorithms: a map from the client, checked against a table.
 
-Each option has one name of ours; the names that Neo4j's Graph Data Science uses for the same thing
-are understood too. What is wrong is refused with what would be right, before anything is computed.
-Values come out hashable, so that two calls can be told to be the same.
+Each option has one name in Rayft, and its name in Neo4j's Graph Data Science is accepted too. An
+invalid option is refused before anything is computed, with a message that says what is valid. The
+parsed values are hashable, so that identical calls can be recognised.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _SHOWN = {
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """One option. ``key`` is its name inside; ``aliases`` are other names that clients may use.
+    """One option. ``key`` is its internal name; ``aliases`` are other names for clients.
 
     ``choices`` maps what a client may write, in capitals, to what it means.
     """

@@ -1,7 +1,7 @@
 """Searches from given nodes of a projection: breadth first, depth first, and cheapest paths.
 
 ``graph/traversal`` has the searches. This module gives them a projection, and turns their trees
-into columns. ``local_searches.py`` spares a search of the stored graph the whole projection.
+into columns. ``local_searches.py`` searches the stored graph without projecting all of it.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def depth_first(graph: Graph, options: Options, budget: Budget, wanted: Collecti
 
 
 def _by_neighbour(graph: Graph, options: Options, budget: Budget) -> SubgraphNetwork:
-    """The network for a traversal, which goes to the neighbours of a node in their order."""
+    """Build the network for BFS or DFS, with each node's neighbours in ascending order."""
     if options["sources"] is None or len(options["sources"]) != 1:
         raise CypherArgumentError("A search needs exactly one start node: give it as `source`.")
     budget.charge(40 * len(graph.sources) + 8 * graph.count)
@@ -73,7 +73,7 @@ def _by_neighbour(graph: Graph, options: Options, budget: Budget) -> SubgraphNet
 
 
 def visits(ids: IntArray, tree: SearchTree) -> Columns:
-    """The columns of a traversal, whose tree has positions in ``ids``."""
+    """Convert a search tree to result columns. The tree's nodes are indexes into ``ids``."""
     nodes, parents = ids[tree.nodes], tree.links.parents
     return {"node": nodes, "depth": tree.depths, "parent": (nodes[parents], parents >= 0)}
 
@@ -89,7 +89,10 @@ def not_negative(weights: FloatArray) -> FloatArray:
 
 
 def _weighted(graph: Graph, direction: str, budget: Budget) -> SubgraphNetwork:
-    """The network of a job. Its runner has given a large job a process of its own."""
+    """Build the weighted network for a job.
+
+    It counts as isolated, because the runner gives a large job a process of its own.
+    """
     budget.expect(40 * len(graph.sources) + 8 * graph.count)
     offsets, targets, edges = graph.rows(direction)
     weights = np.ones(len(edges)) if graph.weights is None else not_negative(graph.weights[edges])
@@ -102,7 +105,7 @@ def _weighted(graph: Graph, direction: str, budget: Budget) -> SubgraphNetwork:
 def shortest_paths(
     graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
 ) -> Columns:
-    """From each of ``sources`` (all nodes, if there are none) to ``targets``: cost and path.
+    """Find the cheapest paths from each of ``sources`` (default: all nodes) to ``targets``.
 
     A node that cannot be reached, or costs more than ``cost``, has no row. If ``costs`` is
     wanted, it has the cost up to each node of each path.
@@ -130,7 +133,10 @@ def routes(
     *,
     to_itself: bool = True,
 ) -> Columns:
-    """The columns of ``shortest_paths``, with nodes and relationships as a network names them."""
+    """Run the searches, and return the result columns of ``shortest_paths``.
+
+    Nodes and relationships keep the numbering of the searched network.
+    """
     with_paths, held = "path" in wanted or "costs" in wanted, HeldMemory(budget)
     rows: list[tuple[IntArray, IntArray, FloatArray]] = [(NO_IDS, NO_IDS, np.zeros(0))]
     ways: list[tuple[IntArray, IntArray, IntArray, FloatArray]] = [(NO_IDS, *rows[0])]

@@ -42,10 +42,11 @@ _CHUNK_ITEMS = 1 << 18
 
 @dataclass(frozen=True, slots=True)
 class _Spelling:
-    """Another name for an algorithm, with arguments by position.
+    """An alias of an algorithm under its name in MAGE, with positional arguments.
 
-    ``inputs``: name, kind, option (None: it is taken and has no effect here), default.
-    ``columns`` renames what the algorithm gives; ``fixed`` are options that the name implies.
+    Each of ``inputs`` is (name, type, option, default). If the option is None, the argument is
+    accepted and ignored. ``columns`` renames the algorithm's outputs, and ``fixed`` has the options
+    that the alias implies.
     """
 
     name: str
@@ -235,7 +236,7 @@ def _result(
     """Project the graph and run the algorithm. The result stays charged to the budget."""
     if (found := local_search(algorithm.name, runner, call, options, wanted)) is not None:
         return found
-    if algorithm.name == "knn":  # it compares properties only
+    if algorithm.name == "knn":  # kNN compares only properties, so project no relationships
         options["types"] = ()
     graph = _graph(algorithm, call, options, "path" in wanted)
     used = call.budget.used_bytes
@@ -264,14 +265,15 @@ def _rows_at_once(result: Columns, kinds: Mapping[str, str], wanted: frozenset[s
 
 
 def _output(result: Columns, column: str, kind: str, start: int, stop: int) -> Vector:
-    """Some rows of an output. A value of the summary is the same in all rows."""
+    """Return rows ``start`` to ``stop`` of an output. A summary value repeats in every row."""
     if column == "costs":
         ends = result["path"].ends
         parts = np.split(result[column][: ends[stop - 1]], ends[max(start - 1, 0) : stop - 1])
         return Vector.objects([part.tolist() for part in parts[start - stop :]])
     if column in result:
         return _column_vector(kind, result[column], start, stop)
-    # The column of levels is missing unless an option asks for it; the summary has their number.
+    # The output "levels" is null unless an option asks for it. It must not be taken from the
+    # summary, where that key holds the number of levels.
     return Vector.constant(None if column == "levels" else result["summary"][column], stop - start)
 
 
@@ -308,7 +310,7 @@ def _column_vector(kind: str, column: Any, start: int, stop: int) -> Vector:
     """The rows ``start`` to ``stop`` of a result's column; a row of a matrix becomes a list."""
     if isinstance(column, Paths):
         return Vector.objects(column.references(start, stop))
-    if isinstance(column, tuple):  # with nulls
+    if isinstance(column, tuple):  # a nullable column: values and validity mask
         data, valid = column
         return Vector.of(_KINDS[kind], data[start:stop], valid[start:stop])
     if column.ndim == 2:

@@ -59,8 +59,8 @@ Options = Mapping[str, Any]
 Columns = dict[str, Any]
 
 OUT, IN, BOTH = "OUT", "IN", "BOTH"
-# Relationships read at one time: large enough to hide the cost of calls, small enough that a
-# heartbeat does not wait for the interpreter.
+# The number of relationships that are read at a time. It is large enough to amortise the call
+# overhead, and small enough that a heartbeat does not wait for the GIL.
 PAGE_ROWS = 65_536
 # Positions are int32, as SciPy's graph routines want them.
 POSITIONS_MAX = 2**31 - 2
@@ -81,10 +81,10 @@ class Rows(NamedTuple):
 class Graph:
     """Nodes and relationships that an algorithm sees. The arrays are never written to."""
 
-    ids: IntArray  # of the nodes, ascending
+    ids: IntArray  # the node ids, in ascending order
     sources: PositionArray
     targets: PositionArray
-    relationships: IntArray | None = None  # ids; only where paths are wanted
+    relationships: IntArray | None = None  # relationship ids, present only if paths are wanted
     weights: FloatArray | None = None
 
     @property
@@ -137,9 +137,10 @@ class Graph:
 
 
 class PagedGraph(Graph):
-    """A graph without arrays of relationships: each pass reads its ``pages`` anew.
+    """A graph that keeps no relationships in memory, and reads them again for each pass.
 
-    ``read`` holds ``held_bytes``, and looks at the statement's deadline.
+    The function ``read`` yields the pages and checks the statement's deadline. ``held_bytes`` is
+    the memory that this function retains.
     """
 
     _read: Callable[[], Iterator[Graph]]
@@ -149,7 +150,7 @@ class PagedGraph(Graph):
         self, ids: IntArray, read: Callable[[], Iterator[Graph]], held_bytes: int = 0
     ) -> None:
         for name, value in ("ids", ids), ("_read", read), ("_held_bytes", held_bytes):
-            object.__setattr__(self, name, value)  # the base is frozen
+            object.__setattr__(self, name, value)  # ``Graph`` is a frozen dataclass
 
     @property
     def size_bytes(self) -> int:
@@ -271,10 +272,11 @@ def relationship_pages(
     only: IntArray | None = None,
     on_left_out: Callable[[int], None] | None = None,
 ) -> Iterator[tuple[PositionArray, PositionArray, dict[str, Any]]]:
-    """The sources and targets of the relationships whose nodes have positions, and more columns.
+    """Yield pages of (sources, targets, extra columns) for the relationships of ``types``.
 
-    Each of ``readers`` makes a column of a page of ids. ``only`` has the only ids that count.
-    ``on_left_out`` gets the first id of a page that is left out. The first page is empty.
+    A relationship is skipped if one of its ends is not in ``positions``, or if ``only`` is given
+    and lacks its id. ``on_left_out`` is called with the first skipped id of each page. Each of
+    ``readers`` computes one extra column from a page's ids. The first page is empty.
     """
     ids: IntArray = np.empty(0, dtype=np.int64)
     yield positions[ids], positions[ids], {name: read(ids) for name, read in readers.items()}

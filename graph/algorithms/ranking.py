@@ -9,7 +9,7 @@ over the relationships serves many of them:
 * betweenness: Brandes' accumulation (2001) over a block of columns, one for each search; a level of
   all of them is one product of the sparse matrix with that block.
 
-Both look at all relationships for a level only while the searches are at many nodes at once.
+Both scan all relationships for a level only while the frontier is dense.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ _BLOCK_CELLS = 1 << 21
 
 
 def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Scores that sum to 1. Nodes without outgoing relationships pass theirs on to all.
+    """Compute PageRank scores that sum to 1. Sinks spread their score over all nodes.
 
     With ``sources`` the surfer starts again there and nowhere else (personalised PageRank).
     ``unscaled`` gives the scores of Neo4j's GDS instead.
@@ -112,7 +112,11 @@ def _unscaled_pagerank(graph: Graph, options: Options, budget: Budget) -> Column
 def _transitions(
     graph: Graph, budget: Budget, *, refuses_negative: bool
 ) -> tuple[FloatArray, Callable[[FloatArray], FloatArray]]:
-    """The weight that leaves each node, and a function that sends values along relationships."""
+    """Return each node's total outgoing weight, and a function that propagates scores.
+
+    The function takes a value per node, and returns each node's weighted sum over its incoming
+    relationships.
+    """
     budget.charge(48 * graph.count)
     out = np.zeros(graph.count)
     # Pages are kept if they fit in half of the memory that is left. Each pass is then quicker.
@@ -190,8 +194,8 @@ def _distances(
 ) -> tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]:
     """For each node in ``range(first, last)``, count the nodes that reach it and sum distances.
 
-    Search i goes from its node against the relationships. ``nodes`` are those that some search has
-    just come to, and bit i of a node's word says whether search i did.
+    Search i starts at node ``first + i`` and follows relationships backwards. ``nodes`` is the
+    combined frontier, and bit i of a node's word is set if search i has just reached that node.
     """
     width = last - first
     seen = np.zeros(len(along.starts) - 1, dtype=np.uint64)
@@ -364,8 +368,8 @@ def _accumulated(acyclic: Any, first: npt.NDArray[Any], budget: Budget) -> Float
 class _SearchBatch:
     """A batch of simultaneous searches. Cell ``node * width + search`` holds a node's state.
 
-    A level is one product of matrices where many cells are in front, and goes from cell to cell
-    where there are few: a road network has thousands of levels.
+    A dense frontier advances by one matrix product. A sparse one follows only its own edges, which
+    matters for graphs with thousands of levels, such as road networks.
     """
 
     def __init__(self, matrix: Any, against: Any, sources: npt.NDArray[Any]) -> None:
@@ -398,14 +402,14 @@ class _SearchBatch:
         return total
 
     def _edges(self, cells: npt.NDArray[Any]) -> tuple[Any, Any, bool]:
-        """The offsets and lengths of the cells' lists, and whether the frontier is sparse."""
+        """Return the offsets and lengths of the frontier's edge lists, and whether it is sparse."""
         nodes = cells // self.width
         starts = self.matrix.indptr[nodes]
         lengths = self.matrix.indptr[nodes + 1] - starts
         return starts, lengths, _THIN * int(lengths.sum()) < self.matrix.nnz * self.width
 
     def _targets(self, cells: npt.NDArray[Any], starts: Any, lengths: Any) -> npt.NDArray[Any]:
-        """The cells at the other end of each relationship."""
+        """Return the (node, search) cell that each outgoing relationship of ``cells`` leads to."""
         nodes = self.matrix.indices[spans(starts, lengths)].astype(np.int64)
         targets: npt.NDArray[Any] = nodes * self.width + np.repeat(cells % self.width, lengths)
         return targets
@@ -446,6 +450,6 @@ class _SearchBatch:
 
 
 def _sums(groups: npt.NDArray[Any], values: FloatArray, count: int) -> FloatArray:
-    """The sum of each group's values (NumPy gives integers where there are none)."""
+    """Sum each group's values. The cast is for empty input, for which NumPy gives integers."""
     found: FloatArray = np.bincount(groups, weights=values, minlength=count).astype(np.float64)
     return found

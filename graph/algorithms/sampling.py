@@ -1,7 +1,7 @@
 """Samples of neighbourhoods and random walks, from the store's own adjacency.
 
-A draw is a place in a node's relationships, in the order of ``expand``. So it depends only on the
-seed and on what the reader may see.
+Each random choice is an index into a node's relationships, in the order that ``expand`` returns. So
+the result depends only on the seed and on the part of the graph that the user may see.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ _EMPTY: IntArray = np.empty(0, np.int64)
 def sample_neighbourhoods(
     graph: Neighbours, nodes: IntArray, fan_outs: Sequence[int], seed: int
 ) -> tuple[IntArray, IntArray, IntArray, IntArray]:
-    """Draw relationships hop by hop, for the nodes that the hop before has reached first.
+    """Sample relationships hop by hop, each time for the nodes that the last hop discovered.
 
     This is the sampling of GraphSAGE (Hamilton, Ying and Leskovec 2017), without replacement.
-    Returns all nodes, the given ones first; the relationships; the positions of their drawn ends;
-    and the positions of the nodes for which they were drawn.
+    Returns four arrays: all nodes, starting with the given ones; the sampled relationships; and for
+    each relationship, the index of the sampled neighbour and that of the expanded node.
     """
     rng, done = np.random.default_rng(seed), 0
     relationships, sources, targets = [_EMPTY], [_EMPTY], [_EMPTY]
@@ -66,7 +66,7 @@ def _draw(
     if len(large := np.flatnonzero(degrees > counts)):
         steps = np.arange(fan_out)[:, None]
         tops = degrees[large] - fan_out + steps
-        # The numbers are drawn row by row, so that it does not matter where pieces end.
+        # Random numbers are drawn node by node, so the sample does not depend on the batching.
         drawn = (rng.random((len(large), fan_out)).T * (tops + 1)).astype(np.int64, order="C")
         for step in range(1, fan_out):
             budget.check()
@@ -76,7 +76,7 @@ def _draw(
 
 
 def random_walks(graph: Neighbours, nodes: IntArray, steps: int, seed: int) -> IntArray:
-    """A row of ``steps + 1`` nodes for each of ``nodes``, which has -1 after a dead end."""
+    """Return one walk per start node, as a row of ``steps + 1`` ids; -1 follows a dead end."""
     graph.budget.charge((_ROW_BYTES + 8 * steps) * len(nodes))
     rng, lists = np.random.default_rng(seed), None
     walks = np.full((steps + 1, len(nodes)), -1, np.int64)
@@ -108,7 +108,10 @@ def _step(
 def _step_slowly(
     graph: Neighbours, nodes: IntArray, draws: FloatArray
 ) -> tuple[IntArray, BoolArray]:
-    """A step without flat lists. Walks gather at hubs, so each node is expanded once."""
+    """Advance the walks by one step when no flat adjacency lists are available.
+
+    Many walks meet at the same hubs, so each distinct node is expanded only once.
+    """
     (ids, ranks), ends = numbered(nodes), np.full(len(nodes), -1)
     for first, lists, keys in graph.pieces(ids):
         some = np.flatnonzero((ranks >= first) & (ranks < first + len(keys)))

@@ -1,7 +1,7 @@
 """Adapters, which offer the algorithms of ``algorithms/catalogue.py`` under the names of GDS.
 
 An adapter runs its algorithm, and gives the result the columns of GDS. Options and descriptions are
-those of the table; an adapter declares only what GDS has besides, or otherwise.
+taken from ``ALGORITHMS``. An adapter declares only the ones that GDS adds or defines differently.
 """
 
 from __future__ import annotations
@@ -49,8 +49,9 @@ class GdsAlgorithm:
     statistics: Outputs
     options: tuple[Option, ...] = ()
     required: tuple[str, ...] = ()
-    not_honoured: Mapping[str, Any] = field(default_factory=dict)  # options, with their defaults
-    size_option: str = ""  # leaves out small communities in the modes stream and write
+    # Unsupported options, each with its default, which is the only value that is accepted.
+    not_honoured: Mapping[str, Any] = field(default_factory=dict)
+    size_option: str = ""  # the option that omits small communities in stream and write mode
 
 
 class _Algorithms(list[GdsAlgorithm]):
@@ -67,7 +68,8 @@ class _Algorithms(list[GdsAlgorithm]):
     ) -> Callable[[Adapter], Adapter]:
         """Register an adapter for the algorithm ``entry``, which defaults to ``name``.
 
-        An option that is a name is the table's, and is passed on. It may have fields that differ.
+        A string in ``options`` names one of the algorithm's own options, whose value is passed to
+        it. A pair (name, fields) does the same, but overrides those fields of the ``Option``.
         """
         row = ALGORITHMS[entry or name]
         known = {alias: each for each in row.options for alias in (each.name, *each.aliases)}
@@ -92,7 +94,7 @@ class _Algorithms(list[GdsAlgorithm]):
 GDS_ALGORITHMS = _Algorithms()
 
 _K = 10
-_PATH_BYTES = 300  # of the two arrays that a path has, besides their numbers
+_PATH_BYTES = 300  # the overhead of a path's two arrays, without their data
 _LEVELS = "intermediateCommunityIds"
 _COEFFICIENT = "localClusteringCoefficient"
 
@@ -252,7 +254,7 @@ def _components(run: Invocation) -> AlgorithmResult:
         for page in graph.pages():
             kept = page.weights > threshold if threshold else slice(None)
             yield Graph(graph.ids, page.sources[kept], page.targets[kept])
-        if seeds is not None:  # nodes with one seed are known to be connected
+        if seeds is not None:  # nodes with the same seed are known to be connected
             order = np.argsort(seeds, kind="stable").astype(np.int32)
             same = (seeds[order[1:]] == seeds[order[:-1]]) & (seeds[order[1:]] >= 0)
             yield from Graph(graph.ids, order[1:][same], order[:-1][same]).pages()
@@ -404,7 +406,7 @@ def _pairs(run: Invocation, found: Columns, **more: Any) -> AlgorithmResult:
 )
 def _node_similarity(run: Invocation) -> AlgorithmResult:
     given = run.configuration
-    # Clients send both options with their defaults, so only a changed value selects one.
+    # Clients send both topK and bottomK with their defaults, so only another value counts.
     bottom = given["bottomK"] if given["bottomK"] != _K else None
     if (bottom and given["topK"] != _K) or (given["topN"] and given["bottomN"]):
         raise refusal(

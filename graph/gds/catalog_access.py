@@ -1,7 +1,7 @@
 """The catalog as one user sees and changes it.
 
-Users see their own projections. Administrators also see those of the others, and may use one by its
-name if they have none of that name and only one user has.
+Users see their own projections. Administrators also see those of the others, and may refer to one
+by name alone if they have none of that name themselves and exactly one other user does.
 """
 
 from __future__ import annotations
@@ -99,7 +99,7 @@ class UserCatalog:
         return projection
 
     def may_read(self, projection: PackedProjection) -> bool:
-        """Whether the caller sees the whole graph, or the part from which a projection was made."""
+        """Whether the caller is unrestricted, or has the same restrictions as the projection."""
         return self.visibility() in ("", projection.header["visibility"])
 
     def check_free(self, name: Any) -> None:

@@ -1,7 +1,7 @@
 """Configuration maps as GDS reads them: keys in any case, and null for the default.
 
-Options that say how to compute and not what, such as ``concurrency``, are taken and have no effect.
-One that would change the result and is not honoured is refused, unless it has its default.
+Options that do not affect the result, such as ``concurrency``, are accepted and ignored. An
+unsupported option that would change the result is refused, unless it has its default value.
 """
 
 from __future__ import annotations
@@ -65,7 +65,9 @@ def read_configuration(
     required: Sequence[str] = (),
     not_honoured: Mapping[str, Any] | None = None,
 ) -> Configuration:
-    """Return all options by their names. ``not_honoured`` has further names with their defaults.
+    """Validate a configuration map, and return the values of all options by name.
+
+    ``not_honoured`` maps unsupported options to their defaults, the only values accepted.
 
     Raises ``GraphError`` if an option is unknown, missing, not honoured, or has a wrong value.
     """
