@@ -62,7 +62,8 @@ DIGEST_BYTES = 16
 # The length of a scrub cycle, in quick digests. Each cycle rehashes every chunk at least once.
 SCRUB_TURNS = 16
 
-# The values of a chunk that are larger than this are read in portions, and more than once.
+# If a chunk's values exceed this size, they are decoded in batches and in several passes, instead
+# of being held in memory together.
 _HELD_BYTES_MAX = 4 * PORTION_BYTES
 
 _VERSION = b"rayft graph digest 2"
@@ -76,7 +77,7 @@ class _Hash(Protocol):
 def digest(root: Reads) -> bytes:
     """Hash a root's contents to 16 bytes (BLAKE2b), which are equal for equal graphs.
 
-    Reads everything and relies on nothing that was kept.
+    Reads all data, and uses no cached chunk digests.
     """
     return _digest(root, lambda number: True)
 
@@ -162,7 +163,7 @@ def _chunks(state: _Hash, piece: Chunked, rows: _Rows, anew: Callable[[int], boo
 def _entries(
     piece: Chunked, packing: Packing, rows: _Rows, anew: Callable[[int], bool]
 ) -> IntArray:
-    """A row for each chunk of ids that is not empty: its number, and its digest as two numbers."""
+    """Return a row for each non-empty chunk: its number, and its digest as two int64 values."""
     found = bytearray()
     for number in piece.order():
         chunk = piece.chunks[number]
@@ -199,7 +200,7 @@ def _of_relationship_stretches(starts: IntArray, columns: IntArray) -> Iterator[
 
 
 def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int], bool]) -> None:
-    """Hash the count of each name below ``names``, and its chunks as ``_chunks`` would."""
+    """Hash the cell count and the chunk digests of each of the ``names`` keys or labels."""
     is_labels, counts = isinstance(table, Labels), np.zeros(names, "<i8")
     parts = [np.empty((0, 4), "<i8")]
     sparse_names, totals = table.sparse.all_totals()
@@ -220,9 +221,12 @@ def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int]
 
 
 def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew: bool) -> IntArray:
-    """Rows with a name, a chunk of ids, and its digest as two numbers. Labels have no heap."""
+    """Hash a sparse chunk into rows of (name, chunk number, digest as two int64 values).
+
+    ``heap`` is None for the table of labels.
+    """
     chunk = table.sparse.chunks[number]
-    is_hashed = chunk.is_hashed  # first, because another thread may be hashing the chunk
+    is_hashed = chunk.is_hashed  # read before ``digests``, which another thread may be setting
     kept: IntArray | None = None if anew else chunk.digests
     if kept is not None and is_hashed:
         return kept

@@ -28,7 +28,10 @@ __all__ = [
 
 
 class _TaggedChange(Struct, array_like=True, gc=False, tag_field="kind"):
-    """The tags and the order of the fields are those of the log (``writes/packed_changes.py``)."""
+    """The base of all changes.
+
+    Their tags and field order are part of the log format (``writes/packed_changes.py``).
+    """
 
 
 class NewNode(_TaggedChange, tag=1):

@@ -1,4 +1,4 @@
-"""A few uncommitted changes beside a root that stays as it is.
+"""An overlay: a few uncommitted changes on top of an unchanged root.
 
 Writing to a root copies every chunk that is touched, and rollback needs a fork. An overlay keeps
 its changes in dictionaries instead, and answers the reads of ``SingleReads`` as if they were
@@ -32,7 +32,7 @@ from rayft.graph.values import Node, Relationship
 
 __all__ = ["NeedsRootError", "Overlay"]
 
-# A node with more relationships than this is not expanded after one of them has changed.
+# Above this degree, expanding a node whose relationships have changed raises ``NeedsRootError``.
 _REWIRED_DEGREE_MAX = 1_024
 _NO_LABELS: Mapping[str, bool] = {}
 _NO_VALUES: Mapping[str, Any] = {}
@@ -47,10 +47,12 @@ class NeedsRootError(Exception):
 class _EntityOverlay(Struct):
     """An overlay's changes to nodes, or to relationships."""
 
-    created: dict[int, Any] = {}  # of a relationship: its type, source and target
+    created: dict[int, Any] = {}  # by id: (type, source, target), or None for a node
     deleted: set[int] = set()
-    fresh: set[int] = set()  # created by a step that has not been taken from the overlay
-    values: dict[int, dict[str, Any]] = {}  # of every changed entity; None: removed
+    # Entities whose creation step is still in ``write_set`` and can be amended.
+    fresh: set[int] = set()
+    # The changed properties of every changed entity. None marks a removed property.
+    values: dict[int, dict[str, Any]] = {}
 
 
 class Overlay:
@@ -86,13 +88,14 @@ class Overlay:
         self.counters = Counters()
         self._changed = False
         self._nodes, self._relationships = _EntityOverlay(), _EntityOverlay()
-        self._labels: dict[int, dict[str, bool]] = {}  # by node: added, or removed
-        # Nodes that have gained or lost a relationship, each with those that it has gained.
+        # By node and label: True if added, False if removed.
+        self._labels: dict[int, dict[str, bool]] = {}
+        # Maps each node that has gained or lost a relationship to its new relationships.
         self._rewired: dict[int, list[int]] = {}
         self._lost: dict[int, list[int]] = {}  # by node: relationships of the root that are deleted
         # By index and key: the entities that have been given that key, whether or not they keep it.
         self._entered: dict[str, dict[bytes | None, list[int]]] = {}
-        # By index: entries that no lookup has needed so far, and that no constraint has to check.
+        # By non-unique index: changed entities that the next lookup must add to ``_entered``.
         self._unentered: dict[str, list[int]] = {}
         # The catalog decides the order of labels, keys and types in results.
         self._label_names = root.label_names
@@ -100,7 +103,7 @@ class Overlay:
         self._key_names = root.key_names
 
     def take_changes(self) -> tuple[WriteSet, Counters]:
-        """Return and reset the write set and counters since the last call. Reads still see them."""
+        """Return and reset the write set and the counters. Reads continue to see the changes."""
         taken = self.write_set, self.counters
         self.write_set = WriteSet([], [], allows_nested=self.write_set.allows_nested)
         self.counters = Counters()
@@ -294,7 +297,7 @@ class Overlay:
         ]
 
     def _indexed(self, info: IndexInfo, owner: int) -> list[Any]:
-        """The values that an index has of an entity; a null if it is not in the index."""
+        """Return an entity's indexed values, or ``[None]`` if the index does not cover it."""
         if info.entity == NODE:
             entities = self._nodes
             member = self._labels.get(owner, _NO_LABELS).get(info.label)
@@ -401,8 +404,8 @@ class Overlay:
             for index in root.schema.concerned(key, entity, self._names_of, owner):
                 if index not in indexes and self._is_moved(index, owner, key, value):
                     indexes.append(index)
-        # The step that creates an entity takes its later values too, unless they bring new keys:
-        # the order of steps decides the order of the catalog.
+        # Fold the values into the step that creates the entity, unless they have new keys. New keys
+        # need a step of their own, because keys enter the catalog in the order of the steps.
         if known and owner in entities.fresh:
             entities.values[owner].update(values)
         else:
@@ -416,7 +419,7 @@ class Overlay:
         return self.labels_of(owner) if entity == NODE else self.relationship_entry(owner)[:1]
 
     def _is_moved(self, index: Index, owner: int, key: str, value: Any) -> bool:
-        """Whether a new value may give an entity another entry in an index."""
+        """Whether setting ``key`` to ``value`` may change the entity's entry in ``index``."""
         info = index.info
         if not index.unique or info.entity != NODE:
             return True
@@ -482,7 +485,7 @@ def _of_root(name: str) -> property:
     return property(read)
 
 
-# A ``__getattr__`` would slow down the access to each of an overlay's own attributes.
+# Delegate with properties, because a ``__getattr__`` would slow down every attribute access.
 for _name in set(dir(Root)) - set(dir(Overlay)):
     setattr(Overlay, _name, _of_root(_name))
 

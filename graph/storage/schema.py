@@ -99,13 +99,13 @@ IMPLIED, SOURCE, TARGET, DECLARED, CLOSED = "implied", "source", "target", "decl
 # Indexes that only procedures and SEARCH use; the planner never chooses them.
 SEARCHED = (VECTOR, FULLTEXT)
 WITH_OPTIONS = (*SEARCHED, TTL)
-# Indexes whose entries are sorted, and belong to each root.
+# The kinds of index with sorted entries. Each root has its own version of these entries.
 ORDERED = (RANGE, UNIQUE, TTL)
 
-# The type of an index on all relationships.
+# The placeholder for the relationship type of an index that covers all types.
 ANY_TYPE = ""
 
-# The property of a full-text index on all properties that have texts.
+# The placeholder for the property of a full-text index that covers all text properties.
 EVERY = "*"
 
 Options = tuple[tuple[str, str | int | bool], ...]
@@ -159,8 +159,8 @@ def _name(what: str, kind: str, entity: str, label: str, properties: tuple[str, 
 class IndexInfo:
     """An index that exists. ``constraint`` names the constraint that owns it, if one does.
 
-    ``top_keys`` has the key with which each of the ``properties`` begins. Writes and privileges go
-    by these.
+    ``top_keys`` has the top-level key of each of the ``properties``, such as ``address`` for
+    ``address.city``. Index maintenance and privilege checks use these keys.
     """
 
     name: str
@@ -193,7 +193,7 @@ class IndexInfo:
 
 @dataclass(frozen=True, slots=True)
 class ConstraintInfo:
-    """A constraint that exists; of kind ``unique`` or ``key`` it owns an index of its name."""
+    """An existing constraint. A ``unique`` or ``key`` constraint owns an index of the same name."""
 
     name: str
     kind: str
@@ -201,7 +201,7 @@ class ConstraintInfo:
     label: str
     properties: tuple[str, ...]
     type: str = ""
-    is_dependent: bool = False  # it is a part of an element type
+    is_dependent: bool = False  # whether it belongs to an element type of the graph type
 
     @property
     def spec(self) -> ConstraintSpec:
@@ -264,7 +264,7 @@ _FEW_RULES = 6
 class Guarded(NamedTuple):
     """Names that constraints are on; a write that mentions none of them cannot break any.
 
-    Each name has the number of its constraints.
+    Each mapping gives the number of constraints on a name.
     """
 
     labels: MutableMapping[str, int]
@@ -276,15 +276,17 @@ class Guarded(NamedTuple):
 class Schema:
     """The indexes and constraints of a root. Immutable; a change makes a new schema.
 
-    A schema with one index or constraint more or less shares most of its tables with this one.
-    Writes and plans look up what concerns them, so neither visits the others.
+    Adding or removing an index or constraint creates a schema that shares most of its tables with
+    this one. Writes and plans look up only the indexes and constraints that concern them.
 
-    ``by_label`` and ``by_type`` have the indexes with entries of such nodes or relationships.
-    ``vectors`` has the vector indexes, and ``stand_ins`` the indexes that were left without entries
-    because this root is never searched. ``count`` is the number of names. ``key`` is equal
-    for schemas with the same indexes. ``has_required`` says that some constraint looks at one
-    entity alone, and so may be broken half-way through a transaction. ``enforcing`` has the
-    constraints that require a label, by that label.
+    ``by_label`` and ``by_type`` map a label or type to the indexes that have entries for it.
+    ``vectors`` has the vector indexes. ``stand_ins`` has the indexes that were left without entries
+    because this root is never searched.
+
+    ``count`` is the number of distinct index and constraint names. ``key`` is a hash that is equal
+    for schemas with the same indexes. ``has_required`` says that there is a constraint other than
+    uniqueness, which may be violated until a transaction ends. ``enforcing`` maps a label to the
+    constraints that require it.
     """
 
     __slots__ = (
@@ -322,7 +324,8 @@ class Schema:
         self.by_type: MutableMapping[str, tuple[Index, ...]] = {}
         # Indexes by entity and key. Each tuple is truncated to ``_FEW_RULES + 1`` items.
         self._by_key: MutableMapping[tuple[str, str], tuple[Index, ...]] = {}
-        # By entity and label or type. A constraint comes with its place in the order of creation.
+        # Indexes and constraints, keyed by (entity kind, label or type). Each constraint is paired
+        # with its sequence number of creation.
         self._described: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
         self._rules: MutableMapping[tuple[str, str], tuple[tuple[int, ConstraintInfo], ...]] = {}
         self.stand_ins: tuple[Index, ...] = ()
@@ -372,7 +375,7 @@ class Schema:
                 _append(self._by_key, (info.entity, key), index)
 
     def _remove_index(self, index: Index) -> None:
-        """Undo ``_add_index`` for an index that neither covers another nor is covered."""
+        """Undo ``_add_index``. No equivalent index may exist on the same properties."""
         info = index.info
         self.count -= info.name not in self.constraints
         del self.indexes[info.name]
@@ -453,7 +456,7 @@ class Schema:
         return self.is_closed or self.dependent_count > 0
 
     def element_type(self, entity: str, label: str) -> list[ConstraintInfo]:
-        """The dependent constraints on a label or type."""
+        """Return the constraints that make up the element type of a label or relationship type."""
         return [rule for _, rule in self._rules.get((entity, label), ()) if rule.is_dependent]
 
     def declaration(self, entity: str, label: str) -> Declaration:
@@ -477,12 +480,15 @@ class Schema:
         return self._described.get((entity, label), ())
 
     def rules_on(self, names: Iterable[tuple[str, str]]) -> list[ConstraintInfo]:
-        """The constraints on these pairs of entity and label or type, in the order of creation."""
+        """Return the constraints on the (entity kind, label or type) pairs, in creation order."""
         found = {place: rule for name in names for place, rule in self._rules.get(name, ())}
         return [found[place] for place in sorted(found)]
 
     def rules_for(self, names: Iterable[tuple[str, str]]) -> Iterable[ConstraintInfo]:
-        """At least ``rules_on(names)``. A schema with few constraints does not read ``names``."""
+        """Return a superset of ``rules_on(names)``.
+
+        If the schema has few constraints, all are returned without iterating over ``names``.
+        """
         rules = self.constraints
         return rules.values() if len(rules) <= _FEW_RULES else self.rules_on(names)
 
@@ -491,7 +497,8 @@ class Schema:
     ) -> Index | None:
         """The index on exactly these properties, in this order.
 
-        ``range`` also finds the index of a constraint; without properties, ``label`` is meant.
+        The kind ``range`` also matches the index of a constraint. If ``properties`` is empty, an
+        index of the kind ``label`` is looked up.
         """
         return self._by_form.get((kind if properties else LABEL, entity, (label,), properties))
 
@@ -501,8 +508,9 @@ class Schema:
         return self._by_form.get((kind, spec.entity, spec.labels, spec.properties))
 
     def serving(self, name: str) -> Index | None:
-        """The index that serves lookups for ``name``: that one, or a
-        constraint's that covers it.
+        """Return the index that serves lookups for the index ``name``.
+
+        This is the index itself, unless a constraint has an index on the same properties.
         """
         index = self.indexes.get(name)
         return None if index is None else self._by_form[_form(index.info)]
@@ -543,7 +551,7 @@ class Schema:
 
     def with_index(self, index: Index) -> Schema:
         """Return a schema with a further index."""
-        if _form(index.info) in self._by_form:  # it covers another one
+        if _form(index.info) in self._by_form:  # it supersedes an index on the same properties
             return self.replaced(index)
         schema = self._forked()
         schema._add_index(index)
@@ -556,7 +564,10 @@ class Schema:
         return schema
 
     def without_index(self, name: str) -> Schema:
-        """Return a schema without an index. Raises ``SchemaError`` if it is absent or owned."""
+        """Return a schema without the index ``name``.
+
+        Raises ``SchemaError`` if the index does not exist or belongs to a constraint.
+        """
         index = self.indexes.get(name)
         if index is None:
             raise SchemaError(
@@ -590,7 +601,7 @@ class Schema:
     def _without(self, index: Index) -> Schema:
         info = index.info
         others = (other for other in self.described(info.entity, info.label) if other is not info)
-        if _form(info) in map(_form, others):  # a covered index may take its place
+        if _form(info) in map(_form, others):  # an equivalent index may have to take over
             kept = {name: other for name, other in self.indexes.items() if other is not index}
             return Schema(kept, self.constraints)
         schema = self._forked()

@@ -126,7 +126,7 @@ class _Tag(IntEnum):
     TRIGGERS = 10
 
 
-# A section's bytes come whole, or in parts that are made one after the other.
+# A section's tag and contents. Large contents are an iterator that produces them in parts.
 _Section = tuple[_Tag, bytes | Iterator[bytes]]
 
 
@@ -202,7 +202,7 @@ def _sections(root: Root, version: int) -> Iterator[_Section]:
 
 
 def _batches(array: Chunked, packing: Packing) -> Iterator[dict[int, Arrays]]:
-    """Group an array's chunks of ids into sections; singly if its values may be large."""
+    """Batch an array's chunks into sections, one chunk each if it has strings or objects."""
     is_large = isinstance(array, Column) and (array.counts[STRING] or array.counts[OBJECT])
     chunks = chunks_by_id(array, packing)
     while batch := dict(islice(chunks, 1 if is_large else _CHUNKS_PER_SECTION)):
@@ -212,7 +212,7 @@ def _batches(array: Chunked, packing: Packing) -> Iterator[dict[int, Arrays]]:
 def _sparse_batches(
     sparse: SparseCells, packing: Packing
 ) -> Iterator[tuple[int, list[int], TagArray, IntArray]]:
-    """Yield a name, some chunks, the tags of all their ids, and the cells that are not null."""
+    """Yield (name, chunk numbers, tags of all ids in the chunks, non-null cells)."""
     for number, arrays in sparse_chunks_by_id(sparse, packing):
         offsets = arrays.offsets
         for name, rows in by_name(np.arange(arrays.size), arrays.names.astype(np.int64)):
@@ -620,7 +620,7 @@ class _SnapshotLoader:
 
 
 def _read_cells(owner: TaggedCells, tags: TagArray, reader: ByteReader) -> IntArray:
-    """Read the cells that have these tags. ``owner`` counts them, and its heap takes values."""
+    """Read the cells for ``tags``, updating the counts and the heap of ``owner``."""
     counts = np.bincount(tags, minlength=TAGS)
     if len(counts) > TAGS:
         raise CorruptionError(f"unknown tag {len(counts) - 1} of a value")

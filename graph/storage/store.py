@@ -32,7 +32,8 @@ __all__ = ["IdAllocator", "Root"]
 class IdAllocator:
     """Hands out ids for new nodes and relationships, each once.
 
-    Lives on the leader only. Ranges that an aborted transaction took are never used: holes.
+    Only the leader has one. Ids reserved by an aborted transaction are never reused, and leave
+    gaps.
     """
 
     __slots__ = ("_lock", "_next_node", "_next_relationship")
@@ -102,7 +103,7 @@ class Root(SingleReads):
         return counters
 
     def skip_ids_of(self, other: Root) -> None:
-        """Count the ids that a related root has used as used in this one, too."""
+        """Advance this root's next ids past all ids that the related root ``other`` has used."""
         self.next_node_id = max(self.next_node_id, other.next_node_id)
         self.next_relationship_id = max(self.next_relationship_id, other.next_relationship_id)
 

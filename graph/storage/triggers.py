@@ -3,9 +3,9 @@
 They are a part of the root, so they are forked, committed, replicated and saved with the graph.
 ``Triggers`` is immutable, and a write set changes it. ``graph/library/triggers/`` has the rest.
 
-A transaction that fires a trigger after the commit has an ``Enqueue`` in its own write set, and the
-trigger's writes have the ``Dequeue`` in theirs. So no state has a change without its firing, or the
-writes of a firing that still waits.
+A transaction that fires an after-commit trigger has an ``Enqueue`` in its own write set. The
+trigger's transaction has the matching ``Dequeue``. So a change is committed atomically with its
+queued firing, and the trigger's writes atomically with the removal of that firing.
 """
 
 from __future__ import annotations
@@ -39,7 +39,8 @@ __all__ = [
     "encode_change",
 ]
 
-# The square root of the longest backlog, so that a change copies as little as it can.
+# The number of firings per backlog page. The square root of the maximum backlog length minimizes
+# the copying for each change.
 _PAGE_FIRINGS: Final = 100
 # The memory overhead of a firing in bytes, excluding its events.
 _FIRING_BYTES: Final = 128
@@ -61,11 +62,12 @@ class TriggerDefinition(Struct, frozen=True, array_like=True):
 class Firing(Struct, frozen=True, array_like=True):
     """A committed transaction for which a trigger is yet to run."""
 
-    events: bytes  # ``graph/library/triggers/events.py``
-    # The identity of its user, if the trigger runs with that user's rights. Otherwise it is empty,
-    # or names an owner who was absent, so that nothing was left out of the events as hidden.
+    events: bytes  # encoded by ``graph/library/triggers/events.py``
+    # The identity of the transaction's user, if the trigger runs with that user's rights. Otherwise
+    # it is empty, unless the trigger's owner was absent: then it names the owner, and the events
+    # have not been filtered by the owner's read restrictions.
     invoker: str = ""
-    token_roles: tuple[str, ...] | None = None  # if that user came with a token
+    token_roles: tuple[str, ...] | None = None  # the roles of that user's login token, if any
 
 
 class Backlog(Struct, frozen=True, array_like=True):
@@ -129,7 +131,7 @@ class Enqueue(_TriggerChangeBase, frozen=True, tag=4):
 
 
 class Dequeue(_TriggerChangeBase, frozen=True, tag=5):
-    """Takes the first firing out of a backlog. ``number`` firings must have left it before."""
+    """Removes the first firing from a backlog. ``number`` must equal ``Trigger.dequeued``."""
 
     number: int
 
@@ -183,7 +185,7 @@ class Triggers:
     def changed(self, changes: Iterable[TriggerChange]) -> Triggers:
         """Return the triggers after some changes.
 
-        Raises ``ConflictError`` if one was made for another state of its trigger.
+        Raises ``ConflictError`` if a change does not fit the current state of its trigger.
         """
         by_name = dict(self.by_name)
         for change in changes:

@@ -1,9 +1,10 @@
 """Time to live in a graph: its schedule, and the indexes that find what has expired.
 
 A node with the label ``TTL``, or a relationship of any type, expires at the time in its property
-``ttl``. Two range indexes of the kind ``ttl`` order them by it. The schedule is the options of the
-first one, so it goes wherever the schema goes: into the log, checkpoints, backups and the past.
-Queries neither use nor list these indexes, and no statement about indexes can drop them.
+``ttl``. Two range indexes of the kind ``ttl`` order them by it. The schedule is stored in the
+options of the node index. So, like the schema, it is part of the log, checkpoints, backups and
+historical states. Queries neither use nor list these indexes, and no statement about indexes can
+drop them.
 """
 
 from __future__ import annotations
@@ -34,9 +35,9 @@ __all__ = [
 ]
 
 INDEX_NAMES: Final = {NODE: "@ttl of nodes", RELATIONSHIP: "@ttl of relationships"}
-# A ``ttl`` counts microseconds since 1970, as Memgraph's ``timestamp()`` does. Ours counts
-# milliseconds, and a deadline made from it must not pass for one in January 1970. So a number below
-# this one, which is September 2001 in microseconds, counts milliseconds.
+# A ``ttl`` is in microseconds since 1970, like Memgraph's ``timestamp()``. Rayft's ``timestamp()``
+# gives milliseconds, which would be misread as a time in January 1970. So a value below this
+# threshold (September 2001 in microseconds) is interpreted as milliseconds.
 MICROSECONDS_MIN: Final = 10**15
 
 _BELOW: Final = RangeShape(high=True)
@@ -81,7 +82,7 @@ def is_running(schema: Schema) -> bool:
 def write_schedule(schedule: Schedule | None) -> WriteSet:
     """The write set that gives a graph a schedule, and the indexes if it lacks them.
 
-    None drops both.
+    If ``schedule`` is None, the write set drops the schedule and the indexes.
     """
     write_set = WriteSet()
     for entity, name in INDEX_NAMES.items():
@@ -100,7 +101,7 @@ def writes_schedule(write_set: WriteSet) -> bool:
 
 
 def stop(root: Root) -> None:
-    """Stop time to live in a root that nobody else uses yet, if it runs there."""
+    """Stop the TTL schedule of a root, if it is running. The root must not be shared yet."""
     schedule = schedule_of(root.schema)
     if schedule is not None and not schedule.is_stopped:
         root.apply(write_schedule(replace(schedule, is_stopped=True)))

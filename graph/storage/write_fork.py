@@ -1,13 +1,15 @@
-"""A fork on which one large write is made while other writes go on on the head.
+"""A fork that takes one large write while other writes continue on the head (the newest root).
 
-In the log the large write comes behind those others, and followers apply it in that order. To
-apply it to the head once more would hold up writes for as long as it takes. So the others, which
-are small, are applied to the fork, and the fork becomes the head.
+In the log, the large write comes after the concurrent ones, and followers apply them in that order.
+Applying the large write to the head as well would block all writes for its duration. So the small
+concurrent writes are applied to the fork instead, and the fork becomes the head.
 
-The two orders give the same graph if the writes change different cells, which the caller must see
-to. Constraints are judged by the outcome of a write set, so they hold in both orders or in neither.
-But names are numbered in the order in which they are first used, which is checked here. So
-are blind writes and changes of the graph catalog, for which nobody holds other writes back.
+Both orders give the same graph if the writes change different cells, which the caller must ensure.
+Constraints are checked on the outcome of a write set, so they hold in both orders or in neither.
+
+This module checks the remaining cases where order matters. Names are numbered in order of first
+use. Blind writes (``SetNodeProperty.blind``) and changes of the graph catalog may conflict, since
+other writes are not held back for them.
 """
 
 from __future__ import annotations
@@ -59,7 +61,7 @@ class WriteFork:
         )
 
     def in_place_of(self, head: Root) -> Root | None:
-        """A root that equals ``head`` with the large write applied; None if there is none.
+        """Return the fork if it equals ``head`` with the large write applied, otherwise None.
 
         The fork must have caught up with ``head``, and is not to be used afterwards.
         """
@@ -69,7 +71,7 @@ class WriteFork:
         for found, before, own in zip(_names(root), _names(head), self._names, strict=True):
             if found is not before and found.names != before.with_names(own.names).names:
                 return None
-        try:  # in a backlog, the large write comes behind the others, as it does in the log
+        try:  # queue the large write's trigger firings after the others, to match the log order
             root.triggers = head.triggers.changed(self._trigger_changes)
         except GraphError:
             return None

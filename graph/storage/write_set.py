@@ -151,8 +151,8 @@ class SetNodeProperty:
     ids: IntArray
     key: str
     values: Vector
-    # The values depend on nothing that other writes change, so the write conflicts with none, and
-    # the one that commits last wins. Not in the log.
+    # A blind write's values depend on nothing that other writes change. So it conflicts with none,
+    # and the last commit wins. This flag is not written to the log.
     blind: bool = field(default=False, compare=False)
 
 
@@ -234,7 +234,7 @@ class Footprint(NamedTuple):
     nodes: IntArray  # changed or deleted
     relationships: IntArray  # changed or deleted
     attached: IntArray  # ends of new relationships
-    deleted: IntArray  # nodes
+    deleted: IntArray  # deleted nodes
 
 
 @dataclass(slots=True)
@@ -257,7 +257,7 @@ class WriteSet:
     projections: tuple[CatalogChange, ...] = ()
     # Changes of triggers and their backlogs, which are independent of the steps, too.
     triggers: tuple[TriggerChange, ...] = ()
-    # The leader has applied it to the same graph, so its constraints are not checked again.
+    # True if the leader has applied it to the same graph, so constraints need no second check.
     is_checked: bool = field(default=False, compare=False)
     # Whether the builder methods take nested values, and indexes on parts of them. Not in the log.
     allows_nested: bool = field(default=False, compare=False)
@@ -368,7 +368,7 @@ class WriteSet:
             self.merged.append(change)
 
     def set_values(self, of_node: bool, id: int, values: Mapping[str, Any]) -> None:
-        """Set properties of a node or a relationship to ``checked_values``; None removes one."""
+        """Set an entity's properties; None removes one. ``values`` come from ``checked_values``."""
         change = NodeValue if of_node else RelationshipValue
         for key, value in values.items():
             self._add(change(id, key, value))
@@ -650,7 +650,7 @@ def _checked(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str
             given = vector.data.tolist()
             if kind is Kind.STRING:
                 texts = list(filter(None, given))
-                # up to 4 bytes a character
+                # UTF-8 needs at most 4 bytes per character, so these strings fit the limit.
                 if max(map(len, texts), default=0) <= VALUE_BYTES_MAX // 4:
                     for text in filterfalse(str.isascii, texts):
                         utf8_bytes(text)

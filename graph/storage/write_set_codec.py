@@ -15,8 +15,9 @@ triggers follows the operations, under more tags.
 
 The change of one entity has the bytes of an operation with one row, and is read back as a change.
 
-Version 2 adds a column form: equally long lists of floats that 32 bits hold, as one matrix. Only
-the Raft log and imports use it, and only for a write set that has such a column.
+Version 2 adds a column form: a float32 matrix, for equally long lists of floats that lose no
+precision in 32 bits. Only the Raft log and imports use it, and only for a write set that has such a
+column.
 """
 
 from __future__ import annotations
@@ -339,7 +340,7 @@ def _write_ids(out: bytearray, ids: IntArray) -> None:
 
 
 def _write_matrix_or_vector(out: bytearray, vector: Vector) -> None:
-    """Append a column to a write set, and raise the version in its header if that is a matrix."""
+    """Append a column, as a matrix if possible. A matrix sets the header's version to 2."""
     if not isinstance(vector, FloatLists) or (matrix := vector.as_float32()) is None:
         write_vector(out, vector)
         return
@@ -447,8 +448,8 @@ def decode(data: bytes) -> WriteSet:
     return write_set
 
 
-# The readers of single changes take a position and return the next one. They do not look for the
-# end: a field that is too long leads to a position beyond it, which ``decode`` refuses.
+# Each reader of a single change takes a position and returns the next one. They do not check
+# bounds: an overlong field yields a position past the end, which ``decode`` rejects.
 
 
 def _read_change(data: bytes, position: int, kind: type, steps: list[Any]) -> int:
@@ -514,7 +515,7 @@ def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
 
 
 def _read_other(reader: ByteReader, write_set: WriteSet) -> int:
-    """Read a columnar operation, or an annex, into ``write_set``."""
+    """Read a columnar operation, or data for the change log, graph catalog or triggers."""
     tag = reader.u8()
     if tag == _CAPTURE:
         write_set.capture = reader.raw(reader.u32())

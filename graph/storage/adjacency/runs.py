@@ -46,14 +46,14 @@ __all__ = [
     "taken",
 ]
 
-Array = npt.NDArray[Any]  # of integers that may be narrower than 64 bits
+Array = npt.NDArray[Any]  # an integer array, possibly narrower than 64 bits
 Entries = tuple[Array, Array, Array]  # keys, relationships, neighbours
 Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationships, neighbours
 Selection = tuple[int, ...] | None  # the numbers of some types, ascending; None for all
 # A memoryview gives single elements and short slices faster than NumPy does.
 Views = tuple[memoryview, memoryview, memoryview, memoryview, int]
-# Entries in any order, in a chain of pieces that grows at its head without a copy. A piece has
-# three numbers of 64 bits for each entry.
+# Unsorted entries as a linked list (a *chain*) of byte strings, to which one can prepend without
+# copying. Each entry is three int64 values: key, relationship and neighbour.
 Unsorted = tuple[bytes, "Unsorted | None"]
 
 ENTRY_BYTES = 24
@@ -65,14 +65,14 @@ ANY_TYPE = -1
 TYPE_CLASSES = 30
 # The maximum number of types to search for one by one. With more, a node's entries are filtered.
 SEARCHED_TYPES_MAX = 16
-# Larger merges are done for one range of keys after the other.
+# The number of entries to sort in one call. Much larger merges proceed one key range at a time.
 _SORTED_AT_ONCE = 1 << 16
 # The maximum size of a run that gets a type filter. A longer run belongs to a hub, whose first
 # reader should not pay for a scan.
 _CLASSIFIED_MAX = 1 << 17
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-_FIRST_KEYS = np.arange(CHUNK_IDS + 1, dtype=np.int32) << TYPE_BITS  # of each node
+_FIRST_KEYS = np.arange(CHUNK_IDS + 1, dtype=np.int32) << TYPE_BITS  # each node's lowest key
 NO_EDGES: Edges = (_EMPTY, _EMPTY, _EMPTY)
 
 assert CATALOG_NAMES_MAX <= TYPE_MASK
@@ -108,7 +108,7 @@ def ordered(entries: Entries, *, merges: bool = True) -> Entries:
     packed <<= bits
     packed |= relationships
     order = packed.argsort(kind="stable" if merges else None)
-    del packed  # a hub has millions of entries
+    del packed  # free the array early, since a high-degree node may have millions of entries
     return taken(entries, order)
 
 
@@ -120,7 +120,8 @@ def merged(parts: Sequence[Entries]) -> Entries:
     size = sum([len(part[0]) for part in parts])
     if size <= 2 * _SORTED_AT_ONCE:
         return ordered(concatenated(parts))
-    # Sorting takes four times the memory of the result, and a group of hubs has millions.
+    # Merge one key range at a time. Sorting takes four times the memory of its result, and a group
+    # with high-degree nodes has millions of entries.
     step = max(_SORTED_AT_ONCE // len(parts), 1)
     keys = distinct(np.concatenate([part[0][step::step] for part in parts]))[:: len(parts)]
     cuts = [[0, *part[0].searchsorted(keys).tolist(), len(part[0])] for part in parts]
@@ -201,12 +202,13 @@ class RunArrays(NamedTuple):
 
 
 class AdjacencyRun:
-    """``size`` entries, whose arrays are made or read by the first call of ``arrays``.
+    """A run of ``size`` entries, which are sorted or loaded by the first call of ``arrays``.
 
-    ``views`` has the same as ``arrays`` for readers of one node; while it is None they call
-    ``read``. They may skip a run whose ``type_bits`` lack the bit of their type. ``block`` is where
-    the run was stored, and ``extent`` where its arrays lie if they are not in the heap.
-    ``merged_into`` has the runs before this one and the block that holds them all.
+    ``views`` has memoryviews of the arrays, for single-node reads. A reader calls ``read`` if it is
+    None, and may skip the run if ``type_bits`` lacks the bit of the wanted type.
+
+    ``block`` is where the run was stored, and ``extent`` locates its arrays if they are mapped. If
+    the run was stored merged with earlier runs, ``merged_into`` has those runs and the block.
     """
 
     __slots__ = (
@@ -263,11 +265,11 @@ class AdjacencyRun:
         return views
 
     def unsorted(self) -> Unsorted:
-        """The entries as a chain."""
+        """Return the entries as an ``Unsorted`` linked list."""
         return self._unsorted or (np.array(self.arrays().entries, np.int64).T.tobytes(), None)
 
     def locate(self, source: BlockSource) -> None:
-        """Find the blocks that the run is converted from, if it has any and they have moved."""
+        """A hook for runs in an older format, which locate their blocks again after a move."""
 
     @property
     def is_read(self) -> bool:

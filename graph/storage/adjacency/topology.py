@@ -31,15 +31,16 @@ __all__ = ["Topology"]
 
 # The maximum number of matrices per topology. Each write visits them all.
 _MATRICES_MAX = 32
-# The work that takes as long as expanding one relationship: relationships added to a new matrix,
-# cells of the relationship table scanned, and relationships copied by a patch.
+# Expanding one relationship takes as long as adding ``_ENTERED`` relationships to a new matrix,
+# scanning ``_PASSED`` cells of the relationship table, or copying ``_PATCHED`` entries for a patch.
 _ENTERED, _PASSED, _PATCHED = 8, 256, 32
 
 
 class Topology:
     """Adjacency and counts, derived from the relationship ``table`` that each method takes.
 
-    ``counts`` and ``loops`` are by the number of a type, and lack types that never had any.
+    ``counts`` and ``loops`` map a type id to its number of relationships and of self-loops. Types
+    that never had any are absent.
     """
 
     __slots__ = (
@@ -110,7 +111,10 @@ class Topology:
             self.loop_count += loops
 
     def _outdate(self, numbers: Any, sources: Any, targets: Any, sign: int) -> None:
-        """Tell the matrices of created or deleted relationships, given as numbers or as arrays."""
+        """Record created (``sign`` 1) or deleted (-1) relationships in the cached matrices.
+
+        The type ids ``numbers`` and the end nodes are single integers or arrays.
+        """
         changes: list[Any] | None = None
         if not isinstance(sources, np.ndarray):
             written, changes = {numbers}, [(numbers, sources, targets)]
@@ -137,7 +141,7 @@ class Topology:
         for code, count in zip(found.tolist(), (sign * counts).tolist(), strict=True):
             self._tally(code >> 1, count, count * (code & 1))
 
-    # writes, by the root that owns this epoch; ``table`` has the change already
+    # Writes, by the root that owns this epoch. The caller has already updated ``table``.
 
     def add_one(
         self, table: RelationshipTable, number: int, relationship: int, source: int, target: int
@@ -156,7 +160,7 @@ class Topology:
         sources: IntArray,
         targets: IntArray,
     ) -> None:
-        """Add relationships (at least one) of one type, or each of its own."""
+        """Add at least one relationship. ``numbers`` is one type id for all, or one for each."""
         if isinstance(numbers, int):
             self._tally(numbers, len(ids), int(np.count_nonzero(sources == targets)))
         else:
@@ -222,7 +226,7 @@ class Topology:
         into = 0 if direction == "out" else self.incoming.degree(table, types, node)
         if not (out and into and self.has_loops(types)):
             return out + into
-        # A loop is on both sides, so it is looked for on the one with fewer relationships.
+        # Subtract the self-loops. They appear in both lists, so only the shorter one is searched.
         ends = (self.outgoing if out <= into else self.incoming).selected(table, types, node)[1]
         if type(ends) is list:
             return out + into - ends.count(node)
@@ -277,7 +281,8 @@ class Topology:
 
     def version(self, types: Selection) -> object:
         """A token that is replaced when a relationship of these types is created or deleted."""
-        return self._holder(("version", types))  # a write drops a holder without a matrix
+        # The token is a cache entry without a matrix, which any write to these types drops.
+        return self._holder(("version", types))
 
     def _holder(self, key: tuple[str, Selection]) -> MatrixCopy:
         copy = self._matrices.get(key)
@@ -295,8 +300,9 @@ class Topology:
     ) -> AdjacencyMatrix | None:
         """Return the matrix of some types; None if it is not yet worth building, or does not fit.
 
-        ``share`` is the part of its entries that the reader would otherwise find by expansions.
-        With None it would scan the table, which takes about as long as making the matrix.
+        ``share`` is the fraction of the matrix's entries that the reader would otherwise find by
+        expansions. None means that the reader would scan the relationship table instead, which
+        takes about as long as building the matrix.
         """
         total = self.count(table, types)
         copy, count = self._holder((direction, types)), total * len(self.sides(direction))
@@ -314,7 +320,8 @@ class Topology:
     def _new_matrix(
         self, table: RelationshipTable, direction: str, types: Selection
     ) -> AdjacencyMatrix:
-        # Not the other way round: a table is often in the order of its sources, and needs no sort.
+        # Derive "in" from "out" by transposing, but never the reverse: the table is often ordered
+        # by source, so the "out" matrix can be built without sorting.
         if direction == "in" and (other := self._matrices.get(("out", types))) is not None:
             matrix = other.matrix or other.patched("out")
             if matrix is not None and matrix.is_simple:

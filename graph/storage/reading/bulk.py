@@ -23,7 +23,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 __all__ = ["Reads"]
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-# Cells of a column that are compared in the time that one node of a label takes to be looked at.
+# The number of column cells that can be compared in the time of checking one node of a label.
 _HOLDERS_PER_MEMBER = 16
 # The maximum average size of values that count as short, including their object overhead.
 _SHORT_BYTES = 512
@@ -103,7 +103,7 @@ class Reads(RootState):
     def scan_nodes(self, label: str | None, start: int, limit: int) -> tuple[IntArray, int | None]:
         """Return up to ``limit`` node ids from ``start`` on, and the next start or None.
 
-        A page before the last is shorter if its nodes have large values.
+        Even a page that is not the last may be shorter, if its nodes have large values.
         """
         if label is None:
             return self.node_columns.trimmed(*self.alive.scan(start, limit))
@@ -151,7 +151,7 @@ class Reads(RootState):
         return _EMPTY if number is None else self.labels_members[number].spread(limit)
 
     def some_relationships(self, step_min: int, runs_max: int, run_ids: int) -> IntArray:
-        """A sample in runs of up to ``run_ids`` relationships, at least ``step_min`` apart."""
+        """Sample relationships in runs of ``run_ids`` slots, at least ``step_min`` slots apart."""
         return self.table.sample(step_min, runs_max, run_ids)
 
     def scan_relationships(
@@ -206,13 +206,13 @@ class Reads(RootState):
         return self.labels_members.of_one(node_id, self.label_names.names)
 
     def label_sets(self, ids: IntArray) -> tuple[IntArray, list[tuple[str, ...]]]:
-        """The different sets of labels that nodes have, and which of them each node has."""
+        """Return the index of each node's label set, and the list of the distinct label sets."""
         return self.labels_members.sets(ids, self.label_names.names)
 
     # properties
 
     def node_property(self, ids: IntArray, key: str) -> Vector:
-        """The nodes' values of one property, as a vector of the tightest possible kind."""
+        """Return the nodes' values of one property, as a vector of the most specific kind."""
         number = self.key_names.ids.get(key)
         if number is None:
             return Vector.nulls(Kind.OBJECT, len(ids))
@@ -230,7 +230,7 @@ class Reads(RootState):
         return None if number is None else self.node_columns[number].counted(members)
 
     def relationship_property(self, ids: IntArray, key: str) -> Vector:
-        """The relationships' values of one property, as a vector of the tightest kind."""
+        """Return the relationships' values of one property, in the most specific vector kind."""
         number = self.key_names.ids.get(key)
         if number is None:
             return Vector.nulls(Kind.OBJECT, len(ids))
@@ -342,8 +342,8 @@ class Reads(RootState):
     ) -> list[FlatAdjacency] | None:
         """The flat adjacency lists that ``expand`` reads (see ``Adjacency.flat``).
 
-        ``None`` if a part of it is not laid out flat at present. With ``both``, a relationship of a
-        node with itself appears twice.
+        Returns None unless each direction has an up-to-date flat copy. With ``both``, a self-loop
+        appears twice.
         """
         selection, sides = self._selection(types), self.topology.sides(direction)
         found = [lists for side in sides if (lists := side.flat(selection)) is not None]
@@ -352,9 +352,10 @@ class Reads(RootState):
     def adjacency_matrix(
         self, ids: IntArray | None, direction: str, types: tuple[str, ...] | None = None
     ) -> AdjacencyMatrix | None:
-        """The matrix of all relationships of some types, for a reader of the nodes ``ids``, or all.
+        """Return the adjacency matrix of all relationships of ``types``, if it is worth using.
 
-        Returns None if ``expand`` serves that reader better.
+        ``ids`` are the nodes that the caller needs (None: all). Returns None if the caller should
+        use ``expand`` instead.
         """
         selection, share = self._selection(types), None
         if ids is not None and not self.topology.has_matrix(direction, selection):
@@ -373,12 +374,14 @@ class Reads(RootState):
         """Whether all sources (``side`` 0) or targets of a matrix are known to have a label.
 
         The check runs only if ``asked``, the number of nodes that the caller would otherwise test,
-        is at least half of them. The matrix caches the result until any label changes.
+        is at least half the number of these end nodes. The matrix caches the result until any label
+        changes.
         """
         ends, state = matrix.targets if side else matrix.sources, self.labels_members.epoch
         known = matrix.labelled.get((side, label))
         if known is None or known[0] is not state:
-            # In their own epoch the labels change in place.
+            # Cache nothing if this root owns the label table: labels would then change in place,
+            # without a new epoch to invalidate the result.
             if state is self.epoch or 2 * asked < len(ends) or self.label_count(label) < len(ends):
                 return False
             known = matrix.labelled[side, label] = state, bool(self.has_label(ends, label).all())
@@ -408,7 +411,8 @@ class Reads(RootState):
         """Convert type names to catalog numbers, skipping unknown names."""
         ids = self.type_names.ids
         if types is None:
-            return (0,) if len(ids) == 1 else None  # so that one flat copy serves both
+            # If only one type exists, "all types" shares that type's flat copy.
+            return (0,) if len(ids) == 1 else None
         if len(types) == 1:
             number = ids.get(types[0])
             return () if number is None else (number,)

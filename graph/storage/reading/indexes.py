@@ -59,11 +59,11 @@ class IndexReads(Reads):
     __slots__ = ()
 
     def indexes(self) -> list[IndexInfo]:
-        """All indexes but those of time to live, in order of creation."""
+        """Return all indexes except the internal TTL indexes, in order of creation."""
         return [index.info for index in self.schema.indexes.values() if index.info.kind != TTL]
 
     def constraints(self) -> list[ConstraintInfo]:
-        """All constraints but the mark of a closed schema, in order of creation."""
+        """Return all constraints except the internal closed-schema marker, in order of creation."""
         return [rule for rule in self.schema.constraints.values() if rule.kind != CLOSED]
 
     def indexes_on(self, entity: str, label: str) -> Sequence[IndexInfo]:
@@ -75,7 +75,7 @@ class IndexReads(Reads):
         return self.schema.rules_on([(entity, label)])
 
     def names_of(self, entity: str, ids: int | IntArray) -> Sequence[str]:
-        """The labels or types that one entity has, or any of several."""
+        """Return the labels or the type of one entity, or their union over several entities."""
         if entity != NODE:
             numbers = distinct(self.relationship_types(np.atleast_1d(ids))).tolist()
             return [self.type_name(number) for number in numbers if number >= 0]
@@ -105,7 +105,7 @@ class IndexReads(Reads):
         return most + (total - most) * total // max(sum([one.size for one in segments]), 1)
 
     def index_size(self, index: IndexInfo) -> int:
-        """The number of indexed nodes or relationships; an upper bound but for a range index."""
+        """Count the indexed entities: exactly for a range index, otherwise as an upper bound."""
         owner = self.serving_index(index)
         return self.ranges[owner.info.name].size if owner.ordered else self.live_max(owner)
 
@@ -149,9 +149,7 @@ class IndexReads(Reads):
         return [] if key is None else entries.ids_with(key, index.constraint is not None)
 
     def lookup_key(self, index: Index, key: Any) -> list[int]:
-        """The ascending ids of the members that have ``key`` in ``index``; none
-        for a key of None.
-        """
+        """Return the ascending ids that have ``key`` in ``index``. A None key finds nothing."""
         if key is None:
             return []
         if index.ordered:
@@ -199,7 +197,10 @@ class IndexReads(Reads):
     def _missing(
         self, index: IndexInfo, shape: RangeShape, sizes: Iterator[int]
     ) -> Iterator[IntArray]:
-        """The members that have no entry, found by a scan that ends with the last of them."""
+        """Yield the entities that the index omits because their first property is null.
+
+        They are found by a scan of the label or type, which stops once all have been seen.
+        """
         left = self._missing_count(index)
         ordered = NO_ENTRIES
         start: int | None = 0
@@ -225,7 +226,7 @@ class IndexReads(Reads):
     def search_parts(
         self, index: Index, before_long_step: Callable[[], None] = lambda: None
     ) -> Parts:
-        """The parts of a search index, once it is filled. Damaged ones have been replaced."""
+        """Wait until a search index is built, and return its segments, repaired if damaged."""
         index.wait(lambda: None)
         return self.searches[index.info.name].refreshed(self, index, before_long_step).parts
 
@@ -355,7 +356,7 @@ class IndexReads(Reads):
         return index.key(self.indexed_values(index.info, owner))
 
     def indexed_values(self, rule: IndexInfo | ConstraintInfo, owner: int) -> list[Any]:
-        """The values that one entity has of the rule's ``top_keys``, whatever its labels."""
+        """Return one entity's values for ``rule.top_keys``, regardless of its labels."""
         numbers = self.key_names.ids
         columns = self.node_columns if rule.entity == NODE else self.relationship_columns
         values = []
@@ -365,11 +366,11 @@ class IndexReads(Reads):
         return values
 
     def entry_keys(self, index: Index, ids: IntArray) -> list[Key | None]:
-        """The key in an index that each of ``ids`` has by its properties, whatever its labels."""
+        """Compute each entity's index key from its properties, regardless of its labels."""
         return index.keys(self.values_of(index.info, ids))
 
     def member_keys(self, index: Index, ids: IntArray) -> list[Key | None]:
-        """The key of each of ``ids``; None also for those that are no members."""
+        """Return the index key of each of ``ids``; None if it has none or is not a member."""
         rows = np.flatnonzero(self.members(index.info, ids))
         if len(rows) == len(ids):
             return self.entry_keys(index, ids)

@@ -39,8 +39,10 @@ def _no_member(node: int) -> bool:
 
 
 class _Connector:
-    """Finds the relationships between two nodes. In a loop, one of them is mostly the same as
-    before, so the list that was read last is kept."""
+    """Finds the relationships between two nodes.
+
+    Consecutive calls usually share one of the nodes, so the last adjacency list is cached.
+    """
 
     __slots__ = ("_direction", "_last", "_source", "_table", "_target", "_topology", "_types")
 
@@ -127,7 +129,7 @@ class SingleReads(IndexReads):
         return partial(self.index_lookup_one, self.range_index(entity, label, keys))
 
     def range_index(self, entity: str, label: str, keys: tuple[str, ...]) -> IndexInfo:
-        """The index that a plan for this root's schema names."""
+        """Return the range index that a query plan refers to. The index must exist."""
         info = self.find_index(label, keys, RANGE, entity)
         assert info is not None, f"the plan is older than the schema: no index on :{label}"
         return info

@@ -71,7 +71,7 @@ class RootState:
         self.relationship_columns = Properties(self.epoch)
         self.topology = Topology(self.epoch)
         self.schema = Schema()
-        self.ranges: MutableMapping[str, SortedEntries] = {}  # of range indexes, by name
+        self.ranges: MutableMapping[str, SortedEntries] = {}  # entries of range indexes, by name
         # The entries of search indexes, by name. A write replaces the dictionary.
         self.searches: Mapping[str, SearchEntries] = {}
         self.next_node_id = 0
@@ -105,7 +105,8 @@ class RootState:
         self.schema = parent.schema
         self.searches = parent.searches
         self.ranges = forked(ranges := parent.ranges)
-        if type(self.ranges) is not type(ranges):  # the parent may no longer write to it either
+        # A large dictionary has just become shared, so the parent needs its own layer on it, too.
+        if type(self.ranges) is not type(ranges):
             parent.ranges = forked(ranges)
         self.next_node_id = parent.next_node_id
         self.next_relationship_id = parent.next_relationship_id
@@ -148,7 +149,7 @@ class RootState:
         return bool(self.alive.packing.stop or self.table.packing.stop)
 
     def set_packing(self, of_nodes: bool, packing: Packing) -> None:
-        """Give a packing to all pieces of the nodes, or to all pieces of the relationships."""
+        """Set the id-to-slot mapping of all node structures, or of all relationship structures."""
         if of_nodes:
             self.own_alive().packing = self.own_labels().packing = packing
             self.own_node_columns().packing = packing
@@ -157,7 +158,7 @@ class RootState:
         else:
             self.own_table().packing = self.own_relationship_columns().packing = packing
 
-    # pieces for writing: copied first if an older epoch made them
+    # Accessors for writing. Each copies its structure first if other roots may share it.
 
     def own_alive(self) -> Bitmap:
         piece = self.alive

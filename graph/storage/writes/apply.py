@@ -6,8 +6,8 @@ randomness, no iteration over sets, no hash order. The change of one entity is a
 ``apply_entities.py``, with the same result as an operation of one row would have here.
 
 A valid write set can still fail half-way, at a block that cannot be read. The root is then *lost*:
-it drops its pieces, so that nobody can read, fork or store half a write set. Whoever must outlast
-that applies to a fork.
+it drops its pieces, so that nobody can read, fork or store half a write set. A caller that must
+survive such a failure applies the write set to a fork.
 """
 
 from __future__ import annotations
@@ -84,11 +84,11 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
 
 
 def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> list[Any]:
-    """Validate a write set, and return the steps that apply it soonest."""
+    """Validate a write set, and return equivalent steps in the form that is fastest to apply."""
     is_long = write_set.is_checked and len(write_set.steps) >= CHANGES_MIN
     if is_long and (changes := write_set.entity_changes) is not None:
         steps = regrouped(root, changes)
-        # The order of the steps decides that of new names in the catalog.
+        # Regroup only if no name is new, since names enter the catalog in the order of the steps.
         if names_are_known(root, unjoined(steps)):
             write_set = WriteSet(steps, is_checked=True)
     write_set = with_joined_creations(write_set, root.schema)
@@ -159,7 +159,7 @@ def _write_column(
 ) -> int:
     """Set or remove distinct cells, and return the number of properties set or removed.
 
-    ``new`` has the ``pieces`` of the ids if the entities are being created.
+    If the entities are being created, ``new`` is ``pieces(ids)``.
     """
     removed, fresh = 0, new is not None
     if _may_have_nulls(vector):

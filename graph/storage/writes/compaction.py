@@ -36,7 +36,9 @@ _Piece = TypeVar("_Piece", bound=Chunked | Topology)
 def compact(
     root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
 ) -> bool:
-    """Compact a root's wasteful columns and arrays, or all with ``thorough``; say if any were.
+    """Compact a root's wasteful columns and arrays, and return whether there were any.
+
+    With ``thorough``, no fraction of garbage or stale data is tolerated.
 
     Only the thread that may change ``root`` may call it. It ends early when ``goes_on`` is false.
     """
@@ -62,9 +64,9 @@ def takes_long(root: RootState) -> bool:
 
 
 def is_mostly_garbage(root: RootState) -> bool:
-    """Whether a large heap has four times the values that its column can use.
+    """Whether a large heap has over four times as many values as its column has references.
 
-    Only then does compaction pay for a root that shares its heaps with others that stay.
+    Only then is compaction worthwhile for a root that shares its heaps with long-lived roots.
     """
     return any(
         column.heap.size_bytes > _SHARED_HEAP_BYTES_MIN
@@ -74,15 +76,16 @@ def is_mostly_garbage(root: RootState) -> bool:
 
 
 def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
-    """Give ``root`` the form that ``equal`` has of each piece that it still shares with ``start``.
+    """Replace each structure that ``root`` still shares with ``start`` by that of ``equal``.
 
     ``equal`` has the contents of ``start``, and is not used any more. It is a
     compacted fork, or was opened from the blocks of ``start``.
     """
     for of_nodes, old, new in ((True, start.alive, equal.alive), (False, start.table, equal.table)):
-        if new.packing.differences(old.packing):  # it was stored for a release without packs
+        # ``equal`` was stored unpacked, for an older release.
+        if new.packing.differences(old.packing):
             return
-        if new.packing is not old.packing:  # all pieces of a root use one object
+        if new.packing is not old.packing:  # a root's structures must share one ``Packing``
             equal.set_packing(of_nodes, old.packing)
     root.alive = _chosen(root.alive, start.alive, equal.alive)
     root.table = _chosen(root.table, start.table, equal.table)
@@ -121,7 +124,7 @@ def _make_sparse(root: RootState, own: Callable[[], CellTable[Any]], name: int) 
     before = root.fork()
     try:
         own().make_sparse(name)
-    except BaseException:  # a damaged block, when some of the cells have moved
+    except BaseException:  # a damaged block may interrupt the move half-way
         root.go_back_to(before)
         raise
 

@@ -58,19 +58,21 @@ __all__ = [
     "unique_keys",
 ]
 
-# A set, or an ascending array if there are more than SET_KEYS_MAX. A set of a million keys would be
-# made in one go, during which no other thread of the process runs.
+# A set, or a sorted array if there are more than ``SET_KEYS_MAX`` keys. Building a set of a million
+# keys would hold the interpreter lock throughout, and block all other threads.
 ConflictKeys = set[int] | IntArray
 SET_KEYS_MAX = 1_000
-# A write set with more rows has no unique keys: bulk loads would pay more than waiting saves.
+# Unique keys are not computed for a write set with more rows than this. For a bulk load, computing
+# them would cost more than is saved by waiting for conflicting transactions.
 UNIQUE_ROWS_MAX = 50_000
 
 ID_BITS = 56
-# The last two kinds are each other's opposite; each of the others is its own.
+# An ``_ATTACHED`` key conflicts with the ``_DELETED`` key of the same node, and vice versa. A key
+# of any other kind conflicts with an equal key.
 _NODE, _RELATIONSHIP, _MERGED_AT, _MERGED_BETWEEN, _ATTACHED, _DELETED = (
     kind << ID_BITS for kind in range(6)
 )
-_UNIQUE = 8 << ID_BITS  # its own opposite, too
+_UNIQUE = 8 << ID_BITS  # also conflicts with an equal key
 _ID_MASK = (1 << ID_BITS) - 1
 _MIXER = 0x9E3779B97F4A7C15
 
@@ -78,7 +80,7 @@ Keys = TypeVar("Keys", int, IntArray)
 
 
 def opposite(key: Keys) -> Keys:
-    """The conflict key, or keys, that another write set must not have beside ``key``."""
+    """Return the key that conflicts with ``key``. Also works on an array of keys."""
     return key ^ ((key & _ATTACHED) >> 2)
 
 
@@ -107,7 +109,10 @@ def nodes_among(keys: Iterable[int]) -> set[int]:
 
 
 def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
-    """Compute the unique keys of a write set. They are valid within this process."""
+    """Hash the values that a write set claims under uniqueness constraints.
+
+    The hashes are valid only within this process.
+    """
     if not before.schema.constraints or write_set.rows > UNIQUE_ROWS_MAX:
         return set()
     return hashed(claimed_keys(before, write_set.steps))
@@ -122,7 +127,7 @@ def hashed(claims: Iterable[tuple[str, Iterable[bytes]]]) -> ConflictKeys:
 
 
 def rekeying_steps(schema: Schema, steps: Sequence[Any]) -> list[Any]:
-    """The steps that may give a unique key to an entity which they do not create."""
+    """Return the steps that may change an existing entity's key under a uniqueness constraint."""
     labels, keys, _, relationship_keys = schema.guarded
     found = []
     for step in steps:

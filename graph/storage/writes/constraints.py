@@ -70,7 +70,7 @@ def _keys(root: IndexReads, rows: ConstrainedEntities) -> list[Any]:
 def _check_unique(
     root: IndexReads, steps: Sequence[Step], rows: ConstrainedEntities, seen: set[bytes]
 ) -> None:
-    """Check that the keys of some entities differ from each other, the ``seen`` and the root's."""
+    """Check that the keys of ``rows`` are distinct, not in ``seen``, and not taken in the root."""
     rule, keys, before = rows.rule, complete_keys(_keys(root, rows)), len(seen)
     seen.update(keys)
     if len(seen) < before + len(keys):
@@ -115,7 +115,7 @@ def _entity(rule: IndexInfo | ConstraintInfo, owner: int, verb: str = "") -> str
 def check_required(root: IndexReads, steps: list[Step]) -> None:
     """Raise ``RequiredPropertyError`` if an entity breaks a constraint other than uniqueness.
 
-    The root may have the steps already.
+    The result is the same whether or not the steps have been applied to the root.
     """
     if root.schema.is_closed or root.schema.enforcing:
         check_graph_type(root, steps)
@@ -132,7 +132,7 @@ def _check_required(rows: ConstrainedEntities) -> None:
 
 
 def _plainly_fit(rule: ConstraintInfo, columns: list[list[Any]]) -> bool:
-    """Whether a few values certainly keep a constraint, which is found without arrays."""
+    """A fast check without arrays: True if these few values certainly satisfy the constraint."""
     if rule.kind == TYPE:
         return all(value is None or type_of(value) == rule.type for value in columns[0])
     return not any(value is None for column in columns for value in column)

@@ -38,8 +38,8 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["TOOL_LABELS", "Violation", "check_graph_type", "removes_labels", "stored_violations"]
 
-# Imports and writes of Ray datasets record their progress in nodes that have one of these labels
-# alone. A script from a dump gives each node a label and a key while it runs.
+# Imports and Ray dataset writes record their progress in nodes whose only label is one of these. A
+# dump script gives each node a temporary label and key while it runs.
 _PROGRESS_LABELS: Final = frozenset({"RayftImport", "RayftWrite"})
 _SCRIPT_LABEL, _SCRIPT_KEY = "RayftExport", "rayftExportId"
 TOOL_LABELS: Final = _PROGRESS_LABELS | {_SCRIPT_LABEL}
@@ -68,12 +68,13 @@ _Names = frozenset[str]
 
 
 class Violation(NamedTuple):
-    """An entity that breaks ``rule``. The last two fields are those of a closed schema."""
+    """An entity that violates ``rule``. ``names`` and ``key`` are set only for a closed schema."""
 
     rule: ConstraintInfo
     entity: str
     id: int
-    names: _Names = frozenset()  # the undeclared label or type; with a key, all of the entity's
+    # The undeclared label or type. If ``key`` is set, all of the entity's labels, or its type.
+    names: _Names = frozenset()
     key: str = ""  # the undeclared key
 
     def message(self, schema: Schema) -> str:
@@ -125,7 +126,7 @@ def check_graph_type(root: IndexReads, steps: list[w.Step]) -> None:
 def stored_violations(
     root: IndexReads, schema: Schema, entity: str, ids: IntArray
 ) -> Iterator[Violation]:
-    """Yield the violations of the label constraints and the closure of ``schema`` by ``ids``."""
+    """Yield the violations of label constraints and of a closed ``schema`` by stored entities."""
     check = _GraphTypeCheck(root, schema, [])
     check.suspect_stored(entity, ids)
     return check.violations()
@@ -220,13 +221,14 @@ class _FinalStates:
 
 
 class _GraphTypeCheck:
-    """Collects suspects, and then judges them."""
+    """Collects the entities that may violate the graph type (*suspects*), and then checks them."""
 
     def __init__(self, root: IndexReads, schema: Schema, steps: Sequence[Any]) -> None:
         self._root, self._schema, self._steps = root, schema, steps
         self._final = _FinalStates(root, steps)
         self._removed: dict[str, list[int]] = defaultdict(list)  # nodes, by the label they lose
-        # The suspects: by kind of entity, by kind of entity and key, and (relationship, end).
+        # The suspects. ``_names`` has them by entity kind, and ``_keys`` by entity kind and
+        # property key. ``_ends`` has parallel lists of relationships and their end nodes.
         self._names: dict[str, list[int]] = defaultdict(list)
         self._keys: dict[tuple[str, str], list[int]] = defaultdict(list)
         self._ends: dict[str, tuple[list[int], list[int]]] = {}  # by the constraint's name
@@ -393,7 +395,7 @@ class _GraphTypeCheck:
         return bool(names) and names <= _PROGRESS_LABELS
 
     def redacted_message(self, found: Violation) -> str:
-        """A message that has no name but those which the steps themselves have written."""
+        """Return a message that reveals only names which the steps themselves have written."""
         labels, types, keys = w.names_in(list(self._steps))
         rule, name = found.rule, found.key or min(found.names, default="")
         if rule is CLOSED_SCHEMA and name in (keys if found.key else labels + types):

@@ -65,14 +65,15 @@ __all__ = [
 _NODE_BYTES = 16
 _RELATIONSHIP_BYTES = 96
 _CELL_BYTES = 28
-# A name in the catalog with its counter, besides its characters.
+# The size of a catalog name and its counter, excluding its characters.
 _NAME_BYTES = 150
 _STORED_CELL_BYTES = 9  # without the log
-# A place in a column's heap, and in the dictionary that finds equal strings.
+# The size of a value's slot in a heap, plus its entry in the dictionary that deduplicates strings.
 _HEAP_ENTRY_BYTES = 80
 # The bytes per index entry, including the memory needed to build it.
 _INDEX_ENTRY_BYTES = 64
-# A vector counts with 8 bytes for each number, with the log. Its code has one or two bits.
+# The ratio of a vector's size to that of its index entry. Each dimension counts as 8 bytes
+# including the log, and is quantized to one or two bits in the index.
 _VECTOR_BYTES_PER_INDEX_BYTE = 32
 _SAMPLE_ROWS = 256
 
@@ -97,7 +98,7 @@ def data_bytes(root: RootState) -> int:
 
 
 def catalog_bytes(root: RootState) -> int:
-    """Estimate the names of all labels, types and keys that a graph has ever had."""
+    """Estimate the bytes of all label, type and key names that a graph has ever had."""
     labels, types, keys = root.label_names, root.type_names, root.key_names
     count = len(labels.names) + len(types.names) + len(keys.names)
     return _NAME_BYTES * count + labels.characters + types.characters + keys.characters
@@ -109,7 +110,8 @@ def counted_bytes(root: RootState) -> int:
     cells = _STORED_CELL_BYTES * sum([column.count for column in columns])
     labels = root.labels_members
     members = labels.sparse.count + sum([bitmap.count for bitmap in labels.arrays.values()])
-    cells += _STORED_CELL_BYTES * max(members - root.alive.count, 0)  # a node includes one label
+    # ``_NODE_BYTES`` already covers one label per node.
+    cells += _STORED_CELL_BYTES * max(members - root.alive.count, 0)
     return cells + _NODE_BYTES * root.alive.count + _RELATIONSHIP_BYTES * root.table.count
 
 
@@ -126,7 +128,7 @@ def graph_bytes(root: RootState) -> int:
 
 
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:
-    """Estimate the chunks that are copied to delete these entities. Both arrays ascend.
+    """Estimate the bytes of the chunks copied to delete these entities, given as sorted ids.
 
     Old chunks stay alive while other roots use them, which is costly for widely scattered ids.
     """
@@ -144,7 +146,7 @@ def _copied(ids: IntArray, *tables: CellTable[Any]) -> int:
 def _copied_chunks(ids: IntArray) -> list[int]:
     if len(ids) < _SAMPLE_ROWS:
         return []
-    # An emptied copy is dropped at once.
+    # A chunk that is deleted entirely does not count, since its copy is dropped at once.
     return [part.chunk for part in pieces(ids) if part.length < CHUNK_IDS]
 
 
@@ -248,7 +250,8 @@ def _heap_bytes(value: Any) -> int:
     kind = type(value)
     if kind in (int, float, bool):
         return 0
-    if kind is not str and (size := nested_bytes(value)):  # its bytes in the log are far fewer
+    # A nested value is much smaller in the log than in memory.
+    if kind is not str and (size := nested_bytes(value)):
         return _HEAP_ENTRY_BYTES + size + size // 2
     size = sys.getsizeof(value)
     if kind is list and value:  # floats are packed

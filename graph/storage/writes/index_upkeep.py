@@ -58,15 +58,15 @@ __all__ = [
 
 # Entities read at a time while an index is filled.
 _SCAN_ROWS = 16_384
-# The pause of a thread that has no memory to go on filling an index.
+# How long an index-building thread sleeps when memory is short.
 _NO_MEMORY_SECONDS = 0.1
-# Texts and vectors up to which an index is filled at once: it takes some 20 us for each.
+# An index over at most this many texts or vectors is built synchronously, at about 20 us for each.
 FILL_ROWS_MAX = 8_192
 
 
 @dataclass
 class Building:
-    """``progress`` changes whenever the process has built more of any index, or has to pause."""
+    """A process-wide counter that increases whenever an index build advances or has to pause."""
 
     progress: int = 0
 
@@ -84,7 +84,7 @@ def new_index(info: IndexInfo) -> Index:
 def build_index(root: IndexReads, info: IndexInfo, *, hurried: bool = False) -> Index:
     """Build an index over ``root``. A background thread fills it if that would take long.
 
-    The root gets the entries of a search index. Those of a range index are made by ``entries_of``.
+    The entries of a search index are added to ``root``. For a range index, call ``entries_of``.
 
     Args:
         hurried: a thread also fills a large text or point index, which is otherwise filled here.
@@ -164,7 +164,8 @@ def _fill(
                 )
                 if index.lacks_memory:
                     BUILDING.progress += not has_paused
-                    index.filled.wait(_NO_MEMORY_SECONDS)  # a pause: only this thread sets it
+                    # This is just a sleep, since only this thread sets the event.
+                    index.filled.wait(_NO_MEMORY_SECONDS)
                 else:
                     _enter(root, index, ids, filling)
                     is_entered = True
@@ -290,7 +291,7 @@ def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelati
             root.ranges[name] = root.ranges[name].with_many(*_without_missing(keys, ids))
 
 
-# For each index: the id or the ids that change, and their result of ``_held``.
+# Tuples of (index, the id or ids that will change, the result of ``_held`` before the change).
 Before = list[tuple[Index, Any, Any]]
 
 
@@ -309,7 +310,7 @@ def entries_before(root: IndexReads, indexes: Iterable[Index], ids: int | IntArr
 
 
 def _held(root: IndexReads, index: Index, ids: int | IntArray) -> Any:
-    """The keys that entities have in a range index; whether they are members of a search index."""
+    """Return the entities' keys for a range index, or their membership for a search index."""
     if isinstance(ids, int):
         if index.ordered:
             return _member_key(root, index, ids)

@@ -26,15 +26,18 @@ __all__ = ["JoinedRelationships", "may_join", "unjoined", "with_joined_creations
 # ``_ROWS_MAX`` rows amortizes its own overhead.
 _STEPS_MIN = 24
 _ROWS_MAX = 512
-# Other threads run between two joined steps.
+# The maximum number of steps to join into one, so that other threads can run in between.
 _STEPS_MAX = 1_024
 
 
 @dataclass(slots=True)
 class JoinedRelationships(CreateRelationships):
-    """Relationships of several types, which no index or constraint is on. It is never encoded.
+    """A step that creates relationships of several types without indexes or constraints.
 
-    ``steps`` have the names in their order, and ``places`` has a step of each row's type.
+    This step is never encoded.
+
+    ``steps`` are original steps, which preserve the order in which names first appear. Row ``i``
+    has the type of ``steps[places[i]]``.
     """
 
     steps: list[NewRelationship | CreateRelationships]
@@ -42,10 +45,11 @@ class JoinedRelationships(CreateRelationships):
 
 
 def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
-    """A write set with the same effect on a root that has ``schema``."""
+    """Return an equivalent write set in which small relationship creations are combined."""
     if len(write_set.steps) < _STEPS_MIN:
         return write_set
-    # Single changes are checked without arrays, unless an operation is among them.
+    # Leave a mix of single-entity changes as it is. It is checked without arrays, which would no
+    # longer be possible with a columnar operation among the steps.
     if write_set.entity_changes is not None and set(map(type, write_set.steps)) != {
         NewRelationship
     }:

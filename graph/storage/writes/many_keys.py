@@ -48,7 +48,7 @@ _DELETIONS = frozenset([DeleteNodes, DeleteRelationships, NodeDeleted, Relations
 
 @dataclass(slots=True)
 class ManyKeys:
-    """Steps that set keys without indexes to values that are not null, on entities that exist."""
+    """A batch of steps that set unindexed properties of existing entities to non-null values."""
 
     entity: str | None = None
     steps: list[Any] = field(default_factory=list)
@@ -72,7 +72,7 @@ def _joined(root: RootState, steps: list[Any]) -> Iterator[Any]:
     for step in steps:
         entity = _ENTITIES.get(type(step))
         rows = 0 if entity is None or root.schema.is_indexed(step.key, entity) else _rows(step)
-        # A step that does not join the run may pass it if it sets another key.
+        # A step that cannot join the batch may be applied ahead of it, if it sets a different key.
         if (
             entity != run.entity
             or run.rows > _CELLS_MAX

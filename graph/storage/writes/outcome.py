@@ -63,7 +63,7 @@ _Said = defaultdict[tuple[str, str], dict[int, Any]]
 
 
 class ConstrainedEntities(Struct):
-    """Entities that end with the label or type of ``rule``, with their values of its properties."""
+    """Entities that ``rule`` applies to after a write, with the values of its properties."""
 
     rule: ConstraintInfo
     ids: list[int] | IntArray
@@ -77,7 +77,7 @@ def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[ConstrainedEntit
     """The final states of at least those entities that may newly break a constraint."""
     labels, keys, types, relationship_keys = root.schema.guarded
     creations: list[Any] = []
-    others: list[Any] = []  # that concern a constraint
+    others: list[Any] = []  # the other steps that affect a constraint
     for step in steps:
         kind = type(step)
         if kind is NodeValue or kind is SetNodeProperty:
@@ -129,7 +129,7 @@ def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
 
 
 def _column_set(root: IndexReads, step: Any) -> Iterator[ConstrainedEntities]:
-    """The states of entities of which one step sets a key. Its values stay a vector."""
+    """Yield the final states after one step that sets a property, keeping values as vectors."""
     entity, touched = _COLUMNS[type(step)], dict[int, bool]()
     _say(touched, step.ids, True)
     if len(touched) < len(step.ids):  # only the last value of an entity counts

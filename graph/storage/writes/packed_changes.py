@@ -5,9 +5,9 @@
     "RP", [changes (``entity_changes.py``), changes of triggers], u32 CRC-32 of all before it
 
 A library encodes and decodes it in one call. Values other than null, booleans, numbers and strings
-are an extension that holds the bytes of ``value_codec.py``. The form is only for the log and the
-past. Clients and the change log have the encoding of ``write_set_codec.py``, which can represent
-any write set.
+are an extension that holds the bytes of ``value_codec.py``. The form is only for the log and for
+historical states. Clients and the change log have the encoding of ``write_set_codec.py``, which can
+represent any write set.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ __all__ = ["decode_logged", "is_packed", "pack", "unpack"]
 
 _MAGIC = b"RP"
 _CHECKSUM = struct.Struct("<I")
-# Below this size, no name or number of properties can exceed its field in the other form, to which
-# a write set may be converted later.
+# Within this size, no name length or property count can overflow its field in the encoding of
+# ``write_set_codec.py``, to which the write set may be converted later.
 _BYTES_MAX = 65_535
 _STEPS_MAX = 4_096
 _PLAIN = frozenset([type(None), bool, int, float, str])
@@ -50,7 +50,7 @@ _annexes = attrgetter(*{f.name for f in fields(WriteSet) if f.compare} - {"steps
 
 
 def pack(write_set: WriteSet) -> bytes | None:
-    """The packed form of a write set; None if it is large, or has more than single changes."""
+    """Encode a write set as MessagePack; None unless it is a few single-entity changes."""
     if len(write_set.steps) > _STEPS_MAX or any(_annexes(write_set)):
         return None
     changes: list[Any] = write_set.steps.copy()

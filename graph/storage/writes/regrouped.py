@@ -63,7 +63,7 @@ _SOURCE, _TARGET, _PROPERTIES = map(attrgetter, ("source", "target", "properties
 
 
 def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
-    """Steps with the outcome of checked changes, though they mention names in another order."""
+    """Regroup validated changes into equivalent steps. Names may appear in a different order."""
     kinds = _by_kind(changes)
     labellings: list[Step] = []
     if kinds[LabelAdded] or kinds[LabelRemoved]:
@@ -82,7 +82,7 @@ def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
 def in_columns(root: IndexReads, write_set: WriteSet) -> WriteSet:
     """Regroup an overlay's write set into a few column operations, if that is worthwhile.
 
-    Steps that bring new names keep their order, on which the order of the catalog depends.
+    A write set with new names is left as it is, since its step order decides the catalog's order.
     """
     kinds, catalog = _by_kind(write_set.steps), (root.label_names, root.type_names, root.key_names)
     names = zip(catalog, map(set, names_in(write_set.steps)), strict=True)

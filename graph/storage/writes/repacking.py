@@ -1,4 +1,4 @@
-"""Merges thinned-out chunks into packs, so that storage follows the live entities.
+"""Merges nearly empty chunks into packs, so that storage is proportional to the live entities.
 
 A *survey* walks the chunks of the nodes or of the relationships in order, and merges each run of
 thin neighbours whose entities fit into one chunk (``cells/packing.py``). One merge is a bounded
@@ -26,23 +26,23 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Repacker", "make_slots", "pack_chunks", "unpack_all"]
 
-# A chunk with more entities is left alone, because reads of a pack pay for the translation.
+# A chunk with more entities than this is not packed, because reads of a pack must translate ids.
 _THIN_ENTITIES_MAX = CHUNK_IDS // 8
-# A run that can still grow is merged once it has this many chunks.
+# The minimum number of adjacent chunks to merge while the resulting pack would have room for more.
 _RUN_CHUNKS_MIN = 4
 # One merge reads at most this many chunks of all arrays together, and this many adjacency entries.
 _STEP_CHUNKS_MAX = 1_024
 _STEP_ENTRIES_MAX = 1 << 18
-# There is no survey while this fraction of all slots is in use.
+# No survey (a scan for chunks to pack) starts while at least this fraction of all slots is in use.
 _FULL_PART = 0.75
-# A survey is due when the ids that were given up since the last one reach this fraction of the live
-# ones. So surveys cost a constant amount for each deletion.
+# A survey is due once the ids deleted or skipped since the last survey reach this fraction of the
+# live ids. So surveys have a constant amortized cost per deletion.
 _CHURN_PART = 1 / 16
 
 
 class _PackingSurvey(NamedTuple):
-    unused_ids: int  # when the survey began
-    next_chunk: int | None  # None when it has ended
+    unused_ids: int  # the number of deleted or skipped ids when the survey began
+    next_chunk: int | None  # where to resume; None once the survey has ended
 
 
 class Repacker:
@@ -54,7 +54,7 @@ class Repacker:
     __slots__ = ("_surveys",)
 
     def __init__(self) -> None:
-        self._surveys = [_PackingSurvey(0, None)] * 2  # of the relationships, and of the nodes
+        self._surveys = [_PackingSurvey(0, None)] * 2  # indexed by ``of_nodes``
 
     def pack(
         self, root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
@@ -115,10 +115,10 @@ class _ChunkRun:
 
     numbers: list[int] = field(default_factory=list)
     entities: int = 0
-    entries: int = 0  # of adjacency
-    chunks: int = 0  # of all arrays
+    entries: int = 0  # the number of adjacency entries
+    chunks: int = 0  # the number of chunks in all columns, bitmaps and adjacencies
     packs: int = 0
-    is_half_dead: bool = False  # whether one of the packs is
+    is_half_dead: bool = False  # whether one of the packs has lost at least half of its entities
 
     def has_room(self, other: _ChunkRun) -> bool:
         return (
@@ -141,7 +141,7 @@ class _ChunkRun:
 
 
 def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None:
-    """One chunk as a run, or None if the chunk is to stay as it is."""
+    """Describe one chunk as a candidate for packing; None if it should not be packed."""
     entities = _entities(root, of_nodes)
     pack, count = entities.packing.packs.get(number), len(_live_offsets(entities, number))
     if pack is None and count > _THIN_ENTITIES_MAX:
@@ -152,7 +152,7 @@ def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None
         entries = sum([group.size for group in groups if group is not None])
         chunks += len(groups) + len(root.labels_members.dense_in(number))
     chunks += len((root.node_columns if of_nodes else root.relationship_columns).dense_in(number))
-    if entries > _STEP_ENTRIES_MAX:  # beside the lists of a hub, the empty cells do not matter
+    if entries > _STEP_ENTRIES_MAX:  # empty cells are negligible next to such long lists
         return None
     is_half_dead = pack is not None and 2 * count <= pack.size
     return _ChunkRun([number], count, entries, chunks, int(pack is not None), is_half_dead)
@@ -171,7 +171,8 @@ def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[in
         if candidate is None or not run.has_room(candidate):
             if run.is_worth_merging(is_full=candidate is not None):
                 yield run.numbers, run.numbers[0]
-                # The new pack may have room for more, if only the size of a step ended the run.
+                # If only the work limit of a step ended the run, the new pack may have room left.
+                # So the next run starts with that pack.
                 packs = _entities(root, of_nodes).packing.packs
                 firsts = [first for first in packs if run.numbers[0] <= first < number]
                 made = [_candidate(root, of_nodes, first) for first in firsts]
@@ -192,7 +193,7 @@ def pack_chunks(root: RootState, of_nodes: bool, numbers: list[int]) -> None:
     ids = np.concatenate([packing.ids_in(one, _live_offsets(entities, one)) for one in numbers])
     assert len(ids) <= CHUNK_IDS
     last = packing.packs[numbers[-1]].last if numbers[-1] in packing.packs else numbers[-1]
-    packed = root.fork()  # a damaged block may stop the step when some of the cells have moved
+    packed = root.fork()  # work on a fork, since a damaged block may interrupt the move
     _relocate(packed, of_nodes, range(numbers[0], last + 1), [Pack.of(ids)] if len(ids) else [])
     root.go_back_to(packed)
 
