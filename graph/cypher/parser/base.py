@@ -78,10 +78,11 @@ class TokenCursor:
         self.depth = 0
         # Declared variables named like a number (INF, NAN). They hide that number.
         self.number_names: set[str] = set()
-        # Keywords that name a variable somewhere before: ``MATCH (order:Order) RETURN order``.
+        # Keywords that earlier text has declared as variables, such as ``order`` in
+        # ``MATCH (order:Order) RETURN order``.
         self.keyword_names: set[str] = set()
         self.own_functions: Mapping[str, str] = {}
-        self.memgraph = False  # whether the text has Memgraph's meaning (``dialect.py``)
+        self.memgraph = False  # whether the text is in Memgraph's dialect (``dialect.py``)
         self._brackets: Brackets | None = None
 
     @property
@@ -128,10 +129,11 @@ class TokenCursor:
         return self.kinds[self.at] in NAMES
 
     def names_variable(self, at: int) -> bool:
-        """Whether the keyword at a token, where an expression may begin, names a variable.
+        """Whether the keyword at token ``at``, where an expression may begin, names a variable.
 
-        It does if a variable was given that name earlier in the text, or a property key follows,
-        and if it cannot do there what the keyword does: ``NOT not`` negates a variable.
+        The keyword is a variable if a property key follows it. It is also a variable if one was
+        declared with that name, and the keyword's usual meaning does not fit here. In ``NOT not``,
+        the first word is the operator and the second is a variable.
         """
         kind, follows = self.kinds[at], self.kinds[at + 1]
         if follows == "{" and self.kinds[at + 2] == ".":
@@ -152,7 +154,7 @@ class TokenCursor:
         return not (kind in ("DISTINCT", "NOT") and self.begins_operand(at + 1))
 
     def begins_operand(self, at: int) -> bool:
-        """Whether an operand can begin at a token that could also continue an expression."""
+        """Whether token ``at`` can begin an operand. Signs do not count, as they may be binary."""
         kind = self.kinds[at]
         return kind in _OPERAND_BEGIN or kind in self.keyword_names
 
@@ -191,7 +193,10 @@ class TokenCursor:
         return variable
 
     def written_parameter(self) -> Parameter | None:
-        """Step over a parameter if one is next, unless it stands for a literal (``normalise``)."""
+        """Consume and return the next token if it is a parameter that the client wrote.
+
+        Return None for other tokens, and for a parameter that ``normalise`` made from a literal.
+        """
         at = self.at
         if self.kinds[at] != "PARAMETER" or self.values[at].startswith(" "):
             return None

@@ -61,7 +61,7 @@ def property_meaning(read: Property) -> Property:
 
 
 def as_target(target: Expression) -> Expression:
-    """Undo ``property_meaning`` for what SET or REMOVE changes."""
+    """Undo the rewrite of ``property_meaning`` in the target of a SET or REMOVE."""
     match target:
         case Property(FunctionCall(name, (subject,))) if name == _FIELDS:
             return replace(target, subject=as_target(subject))
@@ -71,10 +71,11 @@ def as_target(target: Expression) -> Expression:
 
 
 def ordered_operands(operands: list[Expression], operators: list[str]) -> list[Expression]:
-    """The operands of a comparison. Memgraph orders durations, where Neo4j gives null.
+    """Wrap the operands of a comparison of durations, so that ``<`` and ``>`` can order them.
 
-    Only the text can tell that they are durations: to ask each value would keep all comparisons
-    from using indexes.
+    Memgraph orders durations, whereas Neo4j returns null. Only durations that are evident from the
+    syntax are wrapped: a run-time check of every value would keep all comparisons from using
+    indexes.
     """
     if set(operators) <= {"=", "<>"} or not any(map(_is_duration, operands)):
         return operands
@@ -93,7 +94,10 @@ def _is_duration(expression: Expression) -> bool:
 
 
 def show_meaning(command: ShowCommand) -> ShowCommand:
-    """SHOW INDEXES and SHOW CONSTRAINTS have Memgraph's columns, unless Neo4j's words follow."""
+    """Give SHOW INDEXES and SHOW CONSTRAINTS the columns that Memgraph returns.
+
+    A command that uses Neo4j's syntax (YIELD, WHERE or a type filter) keeps Neo4j's columns.
+    """
     what = _SHOWN.get(command.what.partition(" (")[0])
     selects = command.types or command.yields or command.all_columns or command.where
     return command if what is None or selects else replace(command, what=what)

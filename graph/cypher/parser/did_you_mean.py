@@ -1,4 +1,4 @@
-"""Suggestions for syntax errors: Cypher's word for one of SQL or C, or for a typo."""
+"""Suggests corrections in syntax errors, for typos and for words or operators of SQL or C."""
 
 from __future__ import annotations
 

@@ -15,7 +15,7 @@ from rayft.graph.errors import LimitError
 
 __all__ = ["GraphScript"]
 
-ROWS_MAX: Final = 500  # the rows of one generated statement
+ROWS_MAX: Final = 500  # the maximum number of rows in one generated statement
 CHARS_MAX: Final = TEXT_CHARS_MAX // 4
 # The maximum number of buffered rows, over all unfinished statements.
 _WAITING_ROWS_MAX: Final = 20_000
@@ -29,7 +29,8 @@ class GraphScript:
     """Generates the statements that recreate a graph. All nodes must be added first."""
 
     def __init__(self) -> None:
-        self._waiting: dict[str, list[str]] = {}  # rows by the end of their statement
+        # The buffered rows, keyed by the text that follows UNWIND in their statement.
+        self._waiting: dict[str, list[str]] = {}
         self._chars: dict[str, int] = {}
         self._rows = 0
         self._all_chars = 0

@@ -7,8 +7,9 @@ list of objects. The *kind* of a word is the word itself in upper case if it is 
 BADNUMBER EOF``. Arrows are not tokens: ``<-`` means one thing in a pattern and another in
 ``a<-1``, so ``<``, ``-`` and ``>`` stand alone and the parser puts them together.
 
-A malformed number is a token and not an error, since ``{1a: 2}`` is a misplaced number first and
-a malformed one second; the parser complains where a number would have been allowed.
+A malformed number becomes a token rather than an error. In ``{1a: 2}``, the more useful message is
+that no number may stand there. The parser reports a malformed number only where a number is
+allowed.
 
 A string with expressions in it, ``s"Hello {name}!"``, becomes the tokens of a call,
 ``INTERPOLATE("Hello ", (name), "!")``, each at its own place in the text.
@@ -76,15 +77,17 @@ _CONTEXTUAL: Final = _words(
     """
 )
 
-# The kinds of token that are names wherever a variable may stand, and those that can be names.
+# NAMES are the token kinds that are always names where a variable may stand. ANY_NAMES adds the
+# reserved words, which are names only in some contexts.
 NAMES: Final = _CONTEXTUAL | {"NAME"}
 ANY_NAMES: Final = NAMES | RESERVED
 
 _KEYWORDS: Final = {word: word for word in RESERVED | _CONTEXTUAL}
 _KEYWORDS.update({word.lower(): word for word in RESERVED | _CONTEXTUAL})
 
-# What may stand in a name besides ``\w``, as in Java: accents and the vowels of many scripts, and
-# signs of currencies. A dollar sign behind a keyword begins a parameter: ``LIMIT$n``.
+# The characters besides ``\w`` that a name may contain, as in Java: combining accents, the vowel
+# signs of many scripts, and currency symbols. A dollar sign directly after a keyword begins a
+# parameter, as in ``LIMIT$n``.
 _IN_NAMES: Final = "".join(
     char for char in map(chr, range(0x80, 0x10000)) if category(char) in ("Mc", "Mn", "Pc", "Sc")
 )
@@ -208,9 +211,10 @@ class _OpenString:
 
 
 def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | None:
-    """Read tokens from an offset to the end of the text, or of an expression in ``opened``.
+    """Add the tokens from ``position`` on, and return None at the end of the text.
 
-    In the second case, the caller continues from there.
+    After the literal part of an interpolated string, return the offset at which the caller must
+    continue. ``opened`` is the stack of interpolated strings that are not closed yet.
     """
     text = tokens.text
     add_kind = tokens.kinds.append
@@ -260,7 +264,7 @@ def _read(tokens: Tokens, position: int, opened: list[_OpenString]) -> int | Non
 
 
 def _interpolated(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
-    """Begin the string whose quote is at ``start``; the token before it is its ``s``."""
+    """Begin an interpolated string whose quote is at ``start``. The last token is its ``s``."""
     tokens.values[-1] = INTERPOLATE
     tokens.add("(", "(", start, start + 1)
     opened.append(_OpenString(tokens.text[start], start))
@@ -277,8 +281,8 @@ def _plain_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
         end = match.end()
         if text[end : end + 1] not in ("'", '"') or text[end] == quote:
             break
-        end += 1  # the other quote is a character like others
-    # ``\\{`` is a brace; other escapes are read with those of all strings.
+        end += 1  # a quote of the other kind does not end the string
+    # Unescape only the braces here. The parser handles the other escapes, as in any string.
     plain = _BRACE.sub(lambda found: found[1] if found[1] in "{}" else found[0], text[start:end])
     tokens.add("STRING", quote + plain + quote, start - 1, end)
     ends = text[end : end + 1]
@@ -335,7 +339,7 @@ def number_value(value: str) -> int | float:
 
 
 def unescape_string(raw: str) -> str:
-    """The value of a string literal as written, quotes included.
+    """Return the value of a string literal. ``raw`` is its source text, including the quotes.
 
     :raises ValueError: an escape is unknown or is no Unicode character; ``args`` are a message
         and the offset within ``raw``.
@@ -369,7 +373,7 @@ def _unescape(match: re.Match[str]) -> str:
     if character in "uU":
         digits = 4 if character == "u" else 8
         raise ValueError(f"\\{character} needs {digits} hexadecimal digits", match.start() + 1)
-    return match[0]  # as in '\\d+' and 'C:\\dir'
+    return match[0]  # an unknown escape is kept as written, as in '\d+' and 'C:\dir'
 
 
 def _quoted_name(value: str) -> str:
@@ -379,7 +383,7 @@ def _quoted_name(value: str) -> str:
 
 
 def _characters(escapes: re.Match[str]) -> str:
-    """What ``\\u0061\\u0062`` stands for; half of a pair of surrogates stands for itself."""
+    """Decode a run of Unicode escapes. A run with an unpaired surrogate is left as written."""
     try:
         return bytes.fromhex(escapes[0].replace("\\u", "")).decode("utf-16-be")
     except UnicodeDecodeError:

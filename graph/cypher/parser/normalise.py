@@ -11,22 +11,24 @@ ones. A literal becomes the parameter ``$ 0``, ``$ 1`` ...: a name with a space,
 write in backquotes. The comment at the end tells the types, so that texts which share a key also
 share what analysis finds. What is not lifted, and why:
 
-* anything in WITH, RETURN and ORDER BY: the text of an item names its column, and an expression
-  in ORDER BY, or in WHERE after DISTINCT or an aggregation, means a column if it equals the
-  expression of that column;
-* bounds of variable-length relationships, of quantifiers and of path searches: the grammar wants
-  numbers there, or plans differ by them;
-* SKIP and LIMIT but for a plain integer, DELETE, REMOVE and CALL: analysis refuses some literals
-  there before the query runs;
-* the 1 of LIMIT 1, which makes duplicate rows irrelevant;
-* 0 and 1 where ``COUNT { }`` or the size of a list is compared with them: plans differ by them;
-* 0, 1 and 2 soon after ``all(i IN range``, where they may say that steps are consecutive;
-* the same after ``..-``, as in ``nodes(p)[1..-1]``, where a condition may prune the path;
-* strings that are compared with ``type(r)`` or sought in ``labels(n)``: they become names;
-* true, false and null: there are few of them and plans differ by them.
+* Anything in WITH, RETURN and ORDER BY. The text of an item names its column. Also, an expression
+  in ORDER BY, or in WHERE after DISTINCT or an aggregation, refers to a column if it equals that
+  column's expression.
+* Bounds of variable-length relationships, quantifiers and path searches. The grammar requires
+  numbers there, or the plan depends on them.
+* Literals in DELETE, REMOVE and CALL, and those in SKIP and LIMIT other than a plain integer. The
+  analysis refuses some literals there before the query runs.
+* The 1 of LIMIT 1, which makes duplicate rows irrelevant.
+* 0 and 1 in a comparison with ``COUNT { }`` or the size of a list. The plan depends on them.
+* 0, 1 and 2 soon after ``all(i IN range``, where they may index consecutive steps of a path.
+* 0, 1 and 2 after ``..-``, as in ``nodes(p)[1..-1]``, where a condition may prune the path.
+* Strings that are compared with ``type(r)`` or sought in ``labels(n)``. They become type or label
+  tests.
+* true, false and null. There are only three of them, and the plan depends on them.
 
-A text with ``s"..."`` in it is left alone. One that would not parse is returned as it is, or in a
-form that does not parse either; whoever shows the error to a client parses the original for it.
+A text with an interpolated string, ``s"..."``, is left alone. An invalid text stays invalid,
+whether or not its literals are lifted. To report the error to a client, the caller parses the
+original text.
 """
 
 from __future__ import annotations
@@ -46,7 +48,7 @@ from rayft.graph.cypher.syntax.trees import AGGREGATES
 
 __all__ = ["normalise"]
 
-# Whether literals are lifted after a word that begins a part of a query.
+# For each clause keyword: whether the literals after it are replaced by parameters (lifted).
 _LIFTS_AFTER: Final = {
     "CALL": False,
     "CREATE": True,
@@ -67,7 +69,7 @@ _LIFTS_AFTER: Final = {
     "WITH": False,
     "YIELD": False,
 }
-# Of these, the words that are names unless a parenthesis follows.
+# These keywords begin a clause only if a parenthesis follows. Otherwise they are names.
 _NAMES: Final = frozenset({"FOREACH", "INSERT"})
 _PARENTHESIS: Final = re.compile(r"\s*\(")
 _COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*([<>]=?|=|<>)\s*$")
@@ -75,7 +77,8 @@ _COUNT_FOLLOWS: Final = re.compile(r"(?i)\s*+([<>]=?|=|<>)\s*+(count\s*+\{|size\
 _OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*\w++\s+in\s+range)")
 _TYPE_BEFORE: Final = re.compile(r"\((?i:(?<=\btype\()\w++\)\s*+(=\s*+|in\s*+\[[^\]]*+))$")
 _NAMES_AFTER: Final = re.compile(r"(?i)\s*+(=\s*+type|in\s++labels)\(")
-# After one of these in WITH, an expression in WHERE may have to equal a projected item.
+# After DISTINCT or an aggregate in a WITH, an expression in its WHERE may have to equal a projected
+# item. So the literals of that WHERE are not lifted.
 _NARROWS: Final = frozenset(name.upper() for name in AGGREGATES) | {"DISTINCT"}
 _TYPES: Final[dict[type, str]] = {float: "f", int: "i", str: "s"}
 # After these tokens, any word is a name or a part of an operator.
@@ -94,8 +97,8 @@ _COUNTS: Final = frozenset({"OFFSET", "SKIP", "LIMIT"})
 _HOPS_FOLLOW: Final = frozenset(
     {"*", "..", "{", "{,", "ALLSHORTEST", "ANY", "BFS", "SHORTEST", "WSHORTEST"}
 )
-# The second and first words of statements that keep their literals. A trigger stores its statement
-# as it was written, and the numbers in a graph type are parts of types.
+# Statements that keep their literals, as a map from their second word to their first. CREATE
+# TRIGGER stores its query as written. In ALTER CURRENT GRAPH TYPE, numbers are parts of types.
 _VERBATIM: Final = {"TRIGGER": "CREATE", "CURRENT": "ALTER"}
 _BOUNDS: Final = frozenset({"{", "bound"})
 _OPEN: Final = frozenset("([{")
@@ -103,21 +106,21 @@ _CLOSE: Final = frozenset(")]}")
 
 
 def normalise(text: str) -> tuple[str, dict[str, Any]]:
-    """The text with its literals lifted, and the literals by parameter name.
+    """Replace the literals of a text by parameters. Return the new text and their values by name.
 
-    The first part is the key under which a plan may be cached, and can be parsed in place of
-    ``text``: ``parse(key)`` with the literals as parameters means what ``parse(text)`` means, and
-    so for ``analyse`` if it is given the literals. A text that cannot be read comes back unchanged.
+    The new text is the key of the plan cache. With the literals as parameters, it means the same to
+    ``parse`` and ``analyse`` as the original. A text that cannot be tokenized is returned
+    unchanged.
     """
     if len(text) > TEXT_CHARS_MAX:
         return text, {}
     literals: dict[str, Any] = {}
     pieces: list[str] = []
-    copied = copied_before = 0  # how much of the text is in the pieces; before the last literal
+    copied = copied_before = 0  # how far ``text`` is copied, now and before the last literal
     lifts = narrow = called = False
-    depth = floor = 0  # clauses stand at the depth ``floor``: they may stand in CALL { }
+    depth = floor = 0  # the current bracket depth, and that of clauses (above 0 in CALL { })
     outer: list[int] = []
-    before = ""  # the token before: a word in upper case, a symbol, or what it was
+    before = ""  # the previous token: a word in upper case, a symbol, or the token's category
     for match in TOKEN_PATTERN.finditer(text):
         group = match.lastgroup
         if group == "word":
@@ -127,7 +130,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             if depth == floor and _begins_part(before_word, before, text, match.end()):
                 called = before == "CALL"
                 lifts = _LIFTS_AFTER[before] and not (narrow and before == "WHERE")
-                # ORDER BY, SKIP and LIMIT belong to the projection; all else, and WHERE, ends it.
+                # A projection continues through ORDER BY, SKIP and LIMIT. Other keywords end it.
                 narrow = narrow and before in _OF_PROJECTION
             elif before in _NARROWS and not lifts:
                 narrow = True
@@ -135,7 +138,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             symbol = match["symbol"]
             if symbol in _OPEN:
                 if called and symbol == "{" and depth == floor:
-                    # The clauses of a subquery are like those around it.
+                    # Treat the clauses inside CALL { } like top-level clauses.
                     outer.append(floor)
                     floor, called, lifts = depth + 1, False, False
                 depth += 1
@@ -144,7 +147,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
                     floor, lifts, narrow = outer.pop(), False, False
                 depth -= 1
             elif symbol == ".." and before == "lifted":
-                # It was the lower bound of a range.
+                # The last literal was the lower bound of a range, so put it back into the text.
                 del pieces[-2:]
                 copied = copied_before
                 literals.popitem()

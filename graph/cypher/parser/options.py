@@ -1,8 +1,8 @@
 """Query options, such as ``CYPHER 5 runtime=slotted``.
 
-The version chooses what differs between Cypher 5 and 25, and ``runtime=parallel`` divides a read.
-The other options choose between Neo4j's planners and runtimes. They change nothing here, but a
-misspelt one is refused as in Neo4j.
+The version selects the behaviour of Cypher 5 or 25. ``runtime=parallel`` asks for parallel
+execution of a read. The other options choose between Neo4j's planners and runtimes. They change
+nothing here, but a misspelt one is refused as in Neo4j.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 __all__ = ["read_options"]
 
 _VERSIONS: Final = ("5", "25")
-# The values of each option, those of older versions of Neo4j too; None: any.
+# The valid values of each option, including those of older Neo4j versions. None allows any value.
 _OPTIONS: Final = {
     "connectComponentsPlanner": "greedy idp",
     "debug": None,

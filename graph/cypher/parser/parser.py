@@ -1,4 +1,4 @@
-"""Statements and clauses: the top of the parser, and its public face.
+"""Parses statements and clauses. This module is the parser's top layer and its entry point.
 
 :func:`parse` turns text into a tree or raises ``CypherSyntaxError`` with the place shown. The
 parser knows the grammar only. What needs scopes or meaning (undefined variables, misplaced
@@ -99,13 +99,13 @@ from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["Parser", "parse"]
 
-# After NEXT, a part that begins with one of these has its own database. Others, such as FILTER,
-# keep the previous one.
+# After NEXT, a query that begins with one of these keywords does not inherit the previous query's
+# USE clause. Other queries, such as one that begins with FILTER, do inherit it.
 _OWN_DATABASE: Final = frozenset(
     {"CALL", "CREATE", "MATCH", "MERGE", "OPTIONAL", "RETURN", "UNWIND", "USE", "WHEN", "WITH"}
 )
 _READING: Final = (Match, Unwind, CallProcedure, CallSubquery)
-# The stack use of a nested clause, in levels of nesting.
+# How many levels a nested clause counts towards DEPTH_MAX, according to its use of the stack.
 _CLAUSE_LEVELS: Final = 4
 _UNSUPPORTED: Final = {
     "START": "START is not supported: use MATCH",
@@ -120,9 +120,9 @@ class Parser(ExpressionParser):
 
     # A generated clause that must precede the last one read, for GROUP BY or SEARCH.
     _before: Clause | None = None
-    # The columns of the query before NEXT, while the one behind it is read.
+    # While the query after a NEXT is parsed, these are the columns of the query before it.
     _given: Sequence[str] = ()
-    # The databases of USE clauses by their places in the text, if the caller collects them.
+    # Maps the start and end offsets of each USE clause to its database. None disables collecting.
     uses: dict[tuple[int, int], str] | None = None
     _is_parallel = False  # the statement has ``CYPHER runtime=parallel``
     after_use = False  # a USE clause was read, and the query that it belongs to has not begun
@@ -167,7 +167,7 @@ class Parser(ExpressionParser):
         rows = read_directives(self) if self.kinds[self.at] == "NAME" else None
         if self.kinds[self.at] == "USE" and self.at and self.values[0].upper() == "USING":
             self.error("Write USE before USING")
-        self.partial = False  # the parts of the query decide
+        self.partial = False  # any part of the query that has no USE sets this again
         query = self._query()
         if self.kinds[self.at] == "NAME":
             read_memory_limit(self, "QUERY")
@@ -210,7 +210,8 @@ class Parser(ExpressionParser):
 
     def query(self) -> Query:
         """Read a subquery, which does not see the columns before an enclosing NEXT."""
-        around = self._given, self.partial  # without USE, it has the enclosing query's database
+        # ``partial`` is restored, too, since a subquery inherits the enclosing query's USE.
+        around = self._given, self.partial
         self._given = ()
         query = self._query()
         self._given, self.partial = around
@@ -218,7 +219,7 @@ class Parser(ExpressionParser):
 
     def _query(self) -> Query:
         query, before = self._union(), self._given
-        clauses: list[Clause] = []  # of the queries before the last NEXT
+        clauses: list[Clause] = []  # the clauses of all queries before the last NEXT
         while self.accept_word("NEXT"):
             position = self.starts[self.at - 1]
             if not concludes(query.parts[-1].clauses[-1]):
@@ -461,7 +462,7 @@ class Parser(ExpressionParser):
         if isinstance(expression, Variable) and expression.name == self.values[begin]:
             return ProjectionItem(expression, expression.name, False, position=position)
         if isinstance(expression, MapProjection):
-            # ``n {.title}`` is called n, in WITH too.
+            # The column of a map projection such as ``n {.title}`` is named n, even in WITH.
             name = self.values[begin]
             return ProjectionItem(expression, name, True, position=position)
         written = self.tokens.text[position : self.tokens.ends[last]]
@@ -637,7 +638,7 @@ class Parser(ExpressionParser):
         call = self._call_of_version(position)
         if not call.yields:
             self.error("OPTIONAL CALL of a procedure needs YIELD with the names of its columns")
-        # The same as a subquery that calls it and returns its columns.
+        # Rewrite the call to OPTIONAL CALL (*) { CALL procedure() YIELD x RETURN x }.
         items = tuple(
             ProjectionItem(Variable(name, position=position), name, True, position=position)
             for _, name in call.yields
@@ -657,7 +658,7 @@ class Parser(ExpressionParser):
         self.expect("{")
         place = self.place
         if imports is None and self.kinds[self.at] != "WITH":
-            self.place = ()  # nothing is imported
+            self.place = ()  # without imports, linenumber() and file() are null inside
         floor = self._enter()
         query = self.query()
         self.place = place
@@ -729,7 +730,7 @@ class Parser(ExpressionParser):
                 return InTransactions(rows, concurrency, on_error or "fail", status, retried)
 
     def _disjoint(self) -> None:
-        """Step over ``DISJOINT BY AUTO``, which is about locks: batches run one after the other."""
+        """Skip ``DISJOINT BY ...``. It avoids lock conflicts, but batches run serially here."""
         self.expect("BY")
         if self.accept_word("AUTO") or self.accept_any("NONE"):
             return

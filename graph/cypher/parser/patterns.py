@@ -1,4 +1,4 @@
-"""Patterns: label expressions, nodes, relationships, path searches, paths and which are wanted.
+"""Parses patterns: label expressions, nodes, relationships, path searches, paths and selectors.
 
 ::
 
@@ -12,16 +12,16 @@
     SHORTEST 2 GROUPS (a)--+(b)                 a selector
     ANY SHORTEST (p = (a)--+(b) WHERE length(p) % 2 = 0)    tested before one is selected
 
-The same reader serves MATCH, CREATE, MERGE and pattern expressions; what each of them allows is a
-matter of the analysis, which can say it in terms of what the clause means. Between two repeated
-paths, and where one begins or ends the pattern, stands a node that nobody wrote: the tree has nodes
-and steps in turn, always.
+The same parser serves MATCH, CREATE, MERGE and pattern expressions. The analysis checks what each
+of them allows, because it can explain an error in terms of the clause. In the tree, nodes and steps
+always alternate. So the parser inserts an anonymous node between two quantified paths, and where a
+quantified path begins or ends the pattern.
 
-Label expressions have two styles, and an expression keeps to one of them: the older lists, ``:A:B``
-of a node and ``:R|:S`` of a relationship, and the symbols. A mixture is refused with what it should
-have been: ``:A|B:C`` can be read in two ways. Within the WHERE of a comprehension ``|`` also begins
-what is collected: in ``[x IN list WHERE x:A | x.name]`` the last bar separates. ``separator`` is
-the place of that bar.
+Label expressions have two styles: the older lists (``:A:B`` for a node, ``:R|:S`` for a
+relationship), and operators such as ``&`` and ``!``. A mixture such as ``:A|B:C`` is ambiguous, so
+it is refused with a suggested correction. In the WHERE of a comprehension, ``|`` may also begin the
+projection, as in ``[x IN list WHERE x:A | x.name]``. The last bar does that, and ``separator`` is
+its token index.
 """
 
 from __future__ import annotations
@@ -86,7 +86,7 @@ _DIRECTIONS: Final = {
 _SHORTEST: Final = {"SHORTESTPATH": "one", "ALLSHORTESTPATHS": "all"}
 _REPEATED: Final = {"+": (1, None), "*": (0, None)}
 _RELATIONSHIP_BEGIN: Final = frozenset(["-", "["])
-# The path in an expression such as length(shortestPath(...)); no query can have this name.
+# The hidden variable for the path in an expression such as length(shortestPath(...)).
 SHORTEST_VALUE: Final = "@shortest"
 Bounds = tuple[int, int | None]
 Steps = list[RelationshipPattern | QuantifiedPath]
@@ -112,7 +112,7 @@ class PatternParser(TokenCursor):
     separator: int | None = None
     # The property map before a lambda, as in Memgraph's -[*BFS {open: true} (r, n | ...)]-.
     _before_lambda: Expression | None = None
-    # How many shortest paths a relationship asks for, until its path has been read (Memgraph).
+    # The number of paths that Memgraph's *KSHORTEST asks for. ``path`` turns it into a selector.
     _paths_wanted: Expression | None = None
 
     @abstractmethod
@@ -132,8 +132,8 @@ class PatternParser(TokenCursor):
     def labels(self, what: str = LABEL) -> LabelTerm:
         """Read a label expression with the colon or IS before it, which is next.
 
-        :param what: ``LABEL`` or ``TYPE``: lists with colons mean "all" of a node and are
-            alternatives of a relationship.
+        :param what: ``LABEL`` or ``TYPE``. Only labels allow ``:A:B``, which means both labels.
+        Only types allow ``:R|:S``, which means either type.
         """
         begin = self.at
         self.at = begin + 1
@@ -143,7 +143,7 @@ class PatternParser(TokenCursor):
         return self._colon_list(term, begin, what)
 
     def _colon_list(self, term: LabelTerm, begin: int, what: str) -> LabelTerm:
-        """The rest of ``:A:B``, of which ``term`` is the first."""
+        """Read the rest of a list such as ``:A:B``, whose first label is ``term``."""
         terms = [term]
         colons: list[int] = []
         while self.kinds[self.at] == ":":
@@ -163,7 +163,7 @@ class PatternParser(TokenCursor):
         return joined("&", terms, self.starts[begin])
 
     def _with_ampersands(self, begin: int, colons: list[int]) -> str:
-        """The expression as written, with ``&`` for the colons within."""
+        """Return the label expression's text with ``&`` for its inner colons, as a suggestion."""
         text, at = "", self.starts[begin]
         for colon in colons:
             text += self.tokens.text[at : self.starts[colon]] + "&"
@@ -195,7 +195,7 @@ class PatternParser(TokenCursor):
 
     def _alternatives(self, what: str) -> LabelTerm:
         position = self.starts[self.at]
-        # A level takes twice the stack of a level of an expression when a tree is walked.
+        # Count two levels: walking a label term takes twice the stack of walking an expression.
         self.deeper(2)
         terms = [self._conjunction(what)]
         colon: int | None = None
@@ -311,7 +311,7 @@ class PatternParser(TokenCursor):
         return bounds, _at_most(self._lambda("a filter", 3), most), None
 
     def _bound_as_parameter(self) -> Parameter | None:
-        """Read the parameter of Memgraph's ``*..$n``. After a blank, it is the property map."""
+        """Read the upper bound in Memgraph's ``*..$n``. In ``*.. $n``, $n is the property map."""
         at = self.at
         if self.kinds[at] != "PARAMETER":
             return None
@@ -410,7 +410,7 @@ class PatternParser(TokenCursor):
             # ``(IS A)`` and ``(WHERE {a: 1}.a = 1)`` have no variable.
             begins = kind in ("IS", "WHERE") and follows not in (")", "]", ":")
             if follows == "WHERE" and self.kinds[self.at + 3 : self.at + 4] == ["."]:
-                begins = False  # (is WHERE is.x = 1)
+                begins = False  # here the keyword is a variable: (is WHERE is.x = 1)
             if begins or follows not in inside:
                 return None
         elif kind not in NAMES:
@@ -443,7 +443,7 @@ class PatternParser(TokenCursor):
         if not self.depth:
             return self.expression()
         separator, self.separator = self.separator, None
-        # As for the properties: the pattern stands between two levels of expressions.
+        # The pattern around this predicate also uses stack, so it counts towards the depth limit.
         self.deeper(2)
         predicate = self.climb(1)
         self.depth -= 2
@@ -453,7 +453,7 @@ class PatternParser(TokenCursor):
     def _properties(self) -> Expression | None:
         kind = self.kinds[self.at]
         if kind == "{":
-            # A node, a path and a map stand between two levels of expressions here.
+            # The enclosing path and node also use stack, so they count towards the depth limit.
             self.deeper(2)
             properties = self.map_literal()
             self.depth -= 2
@@ -698,7 +698,7 @@ class PatternParser(TokenCursor):
 
     def _inside(self) -> tuple[PathPattern, Expression | None]:
         self.expect("(")
-        # Parentheses may nest, and a path stands between two levels of expressions.
+        # Parenthesised paths can nest, also in expressions, so they count towards the depth limit.
         self.deeper(2)
         path = self.path()
         self.depth -= 2
@@ -830,7 +830,7 @@ class PatternParser(TokenCursor):
             return False
         at = close + 1
         if kinds[at] == "(":
-            return kinds[at + 1] == "("  # a path in parentheses, which is repeated
+            return kinds[at + 1] == "("  # a quantified path follows the first node
         if kinds[at] == "<":
             at += 1
         if kinds[at] != "-" or kinds[at + 1] not in _RELATIONSHIP_BEGIN:

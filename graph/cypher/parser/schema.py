@@ -67,7 +67,7 @@ _PROVIDERS: Final = {
 }
 _CALLED: Final = {"createnodeindex": "node", "createrelationshipindex": "relationship"}
 _REPEATED: Final = "Neo.ClientError.Schema.RepeatedPropertyInCompositeSchema"
-# Bounds of the index of a system of coordinates. Neo4j needs them, and the index here does not.
+# Matches the options that set the bounds of a point index. Neo4j needs them, and Rayft does not.
 _BOUNDS: Final = re.compile(r"spatial\.(cartesian|wgs-84)(-3d)?\.(min|max)")
 _INVALID_ARGUMENTS: Final = "Neo.ClientError.General.InvalidArguments"
 _NO_INDEXES: Final = {
@@ -159,7 +159,7 @@ def _called_index(parser: Parser, mode: Mode) -> SchemaCommand | None:
 
 
 def _index_kind(parser: Parser) -> str | None:
-    """Step over INDEX and the word before it: ``range``, ``text``, ``lookup`` or ``edge``."""
+    """Consume ``[kind] INDEX``, and return the kind in lower case; None if that is not next."""
     if parser.accept("INDEX"):
         return "range"
     word = parser.values[parser.at].upper()
@@ -597,7 +597,7 @@ def _entities(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
     node = nodes[0]
     conditions = node.properties or node.where
     labels = node.labels if node.test is None else names_of(node.test, "|") or ()
-    several = node.test is None and len(labels) > 1  # n:A:B, which is A and B
+    several = node.test is None and len(labels) > 1  # n:A:B means both labels, and is refused
     if relationships or not node.variable or not labels or several or conditions:
         parser.error("Expected (n:Label) or ()-[r:TYPE]-() with one label or type", at=at)
     return "node", node.variable, labels

@@ -32,7 +32,7 @@ class ScriptStatement:
     """A statement without its semicolon, or a command with its colon."""
 
     text: str
-    line: int  # where it begins, comments before it aside; the first line is 1
+    line: int  # the line of its first token, counting from 1
 
     @property
     def is_command(self) -> bool:
@@ -92,7 +92,7 @@ class ScriptReader:
                 interpolated = _interpolated_end(text, start)
                 is_open, end = interpolated is None, interpolated or end
             if is_open:
-                if last:  # the rest is a statement that the database will complain of
+                if last:  # Treat the rest as a statement, so that the database reports the error.
                     self._begin = start if self._begin < 0 else self._begin
                 # An unclosed string is rescanned only when its length has doubled.
                 size = len(text) - start

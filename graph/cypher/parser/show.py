@@ -178,7 +178,7 @@ def read_show_clause(parser: Parser, position: int) -> CallProcedure:
     if not parser.accept("YIELD") or parser.kinds[parser.at] == "*":
         _refuse_unnamed(parser, what, parser.kinds[parser.at] == "*")
     yields = parser.yield_items()
-    # Here only the aliases count: a column's own name may be a variable of an earlier clause.
+    # This WHERE sees only the aliases. A column's original name may be an earlier variable.
     where = parser.expression() if parser.accept("WHERE") else None
     command = ShowCommand(what, Mode.RUN, yields, False, None, where, None, types, names)
     call = shown_rows(command, yields or (), position)
@@ -204,7 +204,7 @@ def _refuse_unnamed(parser: Parser, what: str, all_columns: bool) -> NoReturn:
 def shown_rows(
     command: ShowCommand, yields: tuple[tuple[str, str], ...], position: int
 ) -> CallProcedure:
-    """The call that gives the rows of a command; no client can call a procedure of such a name."""
+    """Return a call of the internal procedure that produces the rows of a SHOW command."""
     chosen = command.names or tuple(map(Literal, command.types))
     arguments = (ListLiteral(chosen),) if chosen else ()
     name = f"@show {command.what}"
@@ -238,7 +238,9 @@ def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
         if words in _NAMES_FOLLOW and parser.values[parser.at].upper() != "OUTCOME":
             break
     if words[-3:-1] == ["EXECUTABLE", "BY"]:
-        del words[-2:]  # all are shown to everybody; ``mode`` says which right a procedure needs
+        # Ignore BY user, since every user sees all rows. The column ``mode`` says which right a
+        # procedure needs.
+        del words[-2:]
     text = " ".join(words)
     if text in ("DEFAULT DATABASE", "HOME DATABASE"):
         return "databases", ("neo4j" if words[0] == "DEFAULT" else "",)

@@ -39,7 +39,8 @@ def read_trigger_command(parser: Parser, mode: Mode) -> Query | None:
     verb = next(filter(parser.accept_any, _PROCEDURES), None)
     if verb is None:
         return None
-    if not parser.accept_word("TRIGGER") or parser.kinds[parser.at] == "=":  # a path of that name
+    # In ``CREATE trigger = ...``, the word is a path variable.
+    if not parser.accept_word("TRIGGER") or parser.kinds[parser.at] == "=":
         parser.at = begin
         return None
     arguments: list[Any] = [parser.any_name("the name of the trigger")]

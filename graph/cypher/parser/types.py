@@ -76,7 +76,8 @@ def read_type(cursor: TokenCursor) -> ValueType:
     begin = cursor.at
     found = _one(cursor)
     if found is None:
-        unspaced = begin > 1 and cursor.ends[begin - 2] + 2 == cursor.starts[begin]  # Status::Good
+        # ``::`` without spaces may be meant as one of Memgraph's enum values, like Status::Good.
+        unspaced = begin > 1 and cursor.ends[begin - 2] + 2 == cursor.starts[begin]
         if cursor.values[begin].upper() == "ENUM" or (unspaced and cursor.is_name()):
             cursor.error(f"Expected the name of a type, such as STRING: {ENUMS}")
         cursor.fail("the name of a type, such as INTEGER, STRING or LIST<FLOAT>")
@@ -139,7 +140,7 @@ def _vector(cursor: TokenCursor) -> TypeName:
 
 
 def read_coordinates(cursor: TokenCursor) -> str | None:
-    """Step over the type of a vector's numbers if one is next: its name in ``COORDINATE_TYPES``."""
+    """Consume a vector's coordinate type, and return its name in ``COORDINATE_TYPES``, or None."""
     signed = _word(cursor, cursor.at) == "SIGNED" and _word(cursor, cursor.at + 1) == "INTEGER"
     name = _COORDINATES.get(_word(cursor, cursor.at + signed) or "")
     if name is not None:

@@ -57,8 +57,8 @@ class SortItem:
 class Projection:
     """The body of a WITH or RETURN.
 
-    ``star`` says that ``*`` precedes the items. ``keys`` are the variables of GROUP BY, if ``*``
-    must stand for no others.
+    ``star`` says that ``*`` precedes the items. With both ``*`` and GROUP BY, ``keys`` holds the
+    grouping variables, and ``*`` must not include any other variable.
     """
 
     items: tuple[ProjectionItem, ...]
@@ -76,9 +76,10 @@ REPLACING = "RETURN"
 
 @dataclass(frozen=True, slots=True)
 class With(Clause):
-    """A WITH clause, or another one that is written as ``word`` and means the same.
+    """A WITH clause, or a clause such as FILTER or LET that the parser rewrites to WITH.
 
-    After LET each item is a new variable, and none aggregates.
+    ``word`` is the original keyword. Each item of a LET must be a new variable, and must not
+    aggregate.
     """
 
     projection: Projection
@@ -108,7 +109,7 @@ class SetProperty:
 
 @dataclass(frozen=True, slots=True)
 class SetDynamicProperty:
-    """``subject[key] = value``, where the key is a value as well."""
+    """The SET item ``subject[key] = value``, whose key is computed at run time."""
 
     subject: Expression
     key: Expression
@@ -120,7 +121,7 @@ class SetDynamicProperty:
 class SetProperties:
     """``variable = map`` (replace) or ``variable += map`` (merge).
 
-    ``only_map``: the value may be no node or relationship, as in Cypher 25.
+    With ``only_map``, the value must not be a node or relationship, as Cypher 25 requires.
     """
 
     variable: str
@@ -143,7 +144,7 @@ class AddToMap:
 
 @dataclass(frozen=True, slots=True)
 class SetLabels:
-    """``variable:A:$(names)``; ``dynamic``: expressions, each a label or a list of them."""
+    """The SET item ``variable:A:$(names)``. Each of ``dynamic`` gives a label or a list of them."""
 
     variable: str
     labels: tuple[str, ...]

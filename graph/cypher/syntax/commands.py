@@ -2,7 +2,7 @@
 
 The engine does not run them. A gateway does, as ``actors/database/statements/rules.py`` says.
 
-``str()`` of an action about servers gives the spelling that servers of all releases read.
+For an action about servers, ``str()`` returns a command text that all releases can parse.
 """
 
 from __future__ import annotations
@@ -143,7 +143,7 @@ class CreateGroup(Action):
 class DropGroup(Action):
     number: int
     if_exists: bool = False
-    force: bool = False  # give up the graphs of a lost group, and log that is not archived
+    force: bool = False  # accept the loss of a lost group's graphs, and of unarchived log entries
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,7 +160,7 @@ class MoveDatabase(Action):
 
 @dataclass(frozen=True, slots=True)
 class ReallocateDatabases(Action):
-    emptied: int | None = None  # the group of DEALLOCATE
+    emptied: int | None = None  # the group that DEALLOCATE empties; None for REALLOCATE
     is_dry_run: bool = False
 
 
@@ -262,7 +262,7 @@ class RevokeRoles(Action):
 @dataclass(frozen=True, slots=True)
 class CreateRole(Action):
     name: Text
-    original: Text | None = None  # AS COPY OF
+    original: Text | None = None  # the role after AS COPY OF
     replaces: bool = False
     if_not_exists: bool = False
 
@@ -294,7 +294,8 @@ class WrittenCondition:
 class ChangePrivileges(Action):
     """GRANT, DENY or REVOKE of privileges. No ``databases``, ``names`` or ``keys`` means ``*``."""
 
-    # GRANT, DENY, REVOKE, REVOKE GRANT or REVOKE DENY; GRANT ONLY replaces permissions of Memgraph.
+    # One of GRANT, DENY, REVOKE, REVOKE GRANT, REVOKE DENY and GRANT ONLY. The last is Memgraph's
+    # older form of GRANT, which replaces the existing permissions.
     verb: str
     action: PrivilegeAction
     databases: tuple[Text, ...] = ()
@@ -306,9 +307,10 @@ class ChangePrivileges(Action):
     # Whether the grantees may be roles or users. Only Memgraph's forms allow users.
     to_roles: bool = True
     to_users: bool = False
-    of_memgraph: bool = False  # then ``keys`` are its words for privileges or permissions
-    is_label_set: bool = False  # whether several ``names`` make one of Memgraph's rules together
-    condition: WrittenCondition | None = None  # of a privilege FOR a pattern
+    # Whether this is Memgraph's syntax. If so, ``keys`` holds its privileges or permissions.
+    of_memgraph: bool = False
+    is_label_set: bool = False  # whether ``names`` form a single Memgraph rule, not one rule each
+    condition: WrittenCondition | None = None  # the property test of GRANT ... FOR (pattern)
 
 
 @dataclass(frozen=True, slots=True)

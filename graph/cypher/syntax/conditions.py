@@ -9,9 +9,10 @@ __all__ = ["as_membership"]
 
 
 def as_membership(test: s.Quantifier) -> s.Binary | None:
-    """``any(x IN l WHERE x.k = v)`` as ``v IN [x IN l | x.k]``, or what ``all`` negates.
+    """Rewrite ``any(x IN l WHERE x.k = v)`` to ``v IN [x IN l | x.k]``; None for other tests.
 
-    That is the same test for ``all(x IN l WHERE x.k <> v)``, the canonical form of ``none``.
+    ``all(x IN l WHERE x.k <> v)``, the canonical form of ``none``, gives the same IN test. In that
+    case, the caller must negate the result.
     """
     match test:
         case s.Quantifier("any", name, source, s.Binary("=", own, value)) | s.Quantifier(

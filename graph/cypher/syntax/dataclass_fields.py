@@ -36,7 +36,7 @@ def with_fields(node: _Node, changes: Mapping[str, object]) -> _Node:
 
 
 class _TreeFields(dict[type, tuple[str, ...] | None]):
-    """The fields of each dataclass that are declared to hold more than names, numbers and flags."""
+    """Maps each dataclass to the fields that can hold child nodes, judging by their annotations."""
 
     def __missing__(self, kind: type) -> tuple[str, ...] | None:
         self[kind] = names = (

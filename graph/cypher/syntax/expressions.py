@@ -44,7 +44,7 @@ class Literal(Expression):
 
 @dataclass(frozen=True, slots=True)
 class Parameter(Expression):
-    """``$name``; lifted literals are called ``$ 0``, ``$ 1`` ... (no client can write that)."""
+    """The parameter ``$name``. Those that replace literals are named ``$ 0``, ``$ 1`` and so on."""
 
     name: str
 
@@ -91,7 +91,7 @@ class MapLiteral(Expression):
 
 @dataclass(frozen=True, slots=True)
 class MapProjection(Expression):
-    """``n {.name, .*, key: expression, variable}``. Items: see ``MapProjectionItem``."""
+    """A map projection, such as ``n {.name, .*, key: expression, variable}``."""
 
     subject: Expression
     items: tuple[tuple[str, Expression | None], ...]  # (key, None) is .key; ("*", None) is .*
@@ -101,7 +101,8 @@ class MapProjection(Expression):
 class Unary(Expression):
     """A unary operation, whose ``operator`` is ``NOT``, ``-`` or ``+``.
 
-    The planner also writes ``TRY``: a test that may let rows pass where its operand fails.
+    The planner also generates ``TRY``, a test that may accept a row for which its operand raises an
+    error.
     """
 
     operator: str
@@ -123,7 +124,9 @@ class Binary(Expression):
 
 @dataclass(frozen=True, slots=True)
 class Fallback(Expression):
-    """``value``, or ``otherwise`` in the rows for which that fails. No text parses to this.
+    """Evaluates to ``value``, or to ``otherwise`` for the rows in which ``value`` raises an error.
+
+    This node is internal, and has no Cypher syntax.
 
     With ``is_predicate``, the result says whether a filter would accept ``value``, and
     ``otherwise`` is a boolean literal.
@@ -210,8 +213,9 @@ class CountStar(Expression):
 class Case(Expression):
     """``CASE [subject] WHEN condition THEN value ... [ELSE otherwise] END``.
 
-    With a subject, conditions are values it is compared with; or, if ``tests`` (``CASE x WHEN > 1
-    THEN ...``), predicates in which ``CaseSubject`` stands for its value.
+    With a subject, each condition is a value that the subject is compared with. If ``tests`` is
+    true, as in ``CASE x WHEN > 1 THEN ...``, each condition is instead a predicate, in which
+    ``CaseSubject`` stands for the subject's value.
     """
 
     subject: Expression | None
@@ -222,7 +226,7 @@ class Case(Expression):
 
 @dataclass(frozen=True, slots=True)
 class CaseSubject(Expression):
-    """The value of the subject of the CASE in whose condition this stands."""
+    """A placeholder in a WHEN condition for the value of the enclosing CASE's subject."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -279,14 +283,14 @@ class PatternCount(Expression):
 
 @dataclass(frozen=True, slots=True)
 class ExistsSubquery(Expression):
-    """``EXISTS { query }`` that is more than patterns: several clauses, WITH, aggregation."""
+    """``EXISTS { query }`` with a full query. Plain patterns use ``PatternPredicate``."""
 
     query: Query
 
 
 @dataclass(frozen=True, slots=True)
 class CountSubquery(Expression):
-    """``COUNT { query }`` that is more than patterns."""
+    """``COUNT { query }`` with a full query. Plain patterns use ``PatternCount``."""
 
     query: Query
 

@@ -16,7 +16,8 @@ __all__ = [
 ]
 
 GDS = "gds."
-# The release whose names, options and columns are followed. The clients of version 2 need 2.13.
+# The release of Graph Data Science (GDS) whose names, options and columns Rayft follows. Version 2
+# of the GDS client needs release 2.13.
 VERSION = "2.13.0"
 # Both a procedure and an aggregating function.
 PROJECT = "gds.graph.project"

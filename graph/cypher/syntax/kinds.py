@@ -40,8 +40,8 @@ MAP: Final = "map"
 NODE: Final = "node"
 RELATIONSHIP: Final = "relationship"
 PATH: Final = "path"
-# An integer such as the size of a list, which is so small that no sum in a statement overflows.
-# Only the planner tells it from other integers.
+# The kind of an integer such as a list's size, which is too small for any sum in a statement to
+# overflow. Only the planner distinguishes it from "integer".
 SIZE: Final = "size"
 ENTITIES: Final = (NODE, RELATIONSHIP)
 NUMBERS: Final = frozenset({"float", "integer", SIZE})
@@ -53,7 +53,8 @@ LITERAL_KINDS: Final[dict[type, str]] = {
     str: "string",
 }
 
-# The last input of Memgraph's algorithms: what ``project(path)`` gives. It may also stand first.
+# The name and kind of the subgraph argument of Memgraph's algorithms, which takes a result of
+# ``project(path)``. It is declared last, but a call may also pass it first.
 SUBGRAPH: Final = ("subgraph", "map")
 
 _LIST: Final = "list of "

@@ -33,7 +33,7 @@ __all__ = [
 
 
 def joined(operator: str, terms: Iterable[LabelTerm], position: int = -1) -> LabelTerm:
-    """The terms joined by ``&`` or ``|``: flat, and none of them twice."""
+    """Join terms by ``&`` or ``|``, flattening nested junctions and removing duplicates."""
     found: dict[LabelTerm, None] = {}
     for term in terms:
         if isinstance(term, LabelJunction) and term.operator == operator:
@@ -53,7 +53,7 @@ def names_of(term: LabelTerm, operator: str) -> tuple[str, ...] | None:
 
 
 def mentioned(term: LabelTerm) -> Iterator[tuple[str, int]]:
-    """All names in the term with their places, left to right."""
+    """Yield each name in the term with its offset in the query text, from left to right."""
     if isinstance(term, LabelName):
         yield term.name, term.position
     elif isinstance(term, NotLabel):
@@ -64,7 +64,7 @@ def mentioned(term: LabelTerm) -> Iterator[tuple[str, int]]:
 
 
 def dynamic_terms(term: LabelTerm) -> Iterator[DynamicLabels]:
-    """The terms whose names are values, left to right."""
+    """Yield the dynamic labels in the term, such as ``$(names)``, from left to right."""
     if isinstance(term, DynamicLabels):
         yield term
     elif isinstance(term, NotLabel):
@@ -97,10 +97,10 @@ def conjuncts_of(term: LabelTerm) -> tuple[LabelTerm, ...]:
 
 
 def alternatives(term: LabelTerm) -> tuple[tuple[str, ...], ...] | None:
-    """Sets of labels such that a node that passes has all labels of one set.
+    """Return sets of labels, such that every matching node has all labels of at least one set.
 
-    ``A|B&!C`` gives ``(A,), (B,)``; ``None`` where a node without any known label may pass. The
-    term is exactly that if ``names_of(each, "&")`` is known for each alternative.
+    ``A|B&!C`` gives ``(A,), (B,)``. The result is None if some alternative requires no particular
+    label. The sets are equivalent to the term if each alternative is just names joined by ``&``.
     """
     terms = term.terms if isinstance(term, LabelJunction) and term.operator == "|" else (term,)
     found: dict[tuple[str, ...], None] = {}
@@ -113,7 +113,7 @@ def alternatives(term: LabelTerm) -> tuple[tuple[str, ...], ...] | None:
 
 
 def allowed_types(term: LabelTerm) -> tuple[tuple[str, ...] | None, bool]:
-    """The types that a relationship may have (``None``: any), and whether they are exact.
+    """Return the types that may satisfy the term (None for any), and whether all of them do.
 
     An empty tuple means that no relationship can pass.
     """
@@ -151,4 +151,4 @@ def _holds(term: LabelTerm, type: str | None) -> bool:
         return not _holds(term.operand, type)
     if isinstance(term, LabelJunction):
         return (any if term.operator == "|" else all)(_holds(each, type) for each in term.terms)
-    return True  # %, and dynamic names
+    return True  # the wildcard % and dynamic names may match any type

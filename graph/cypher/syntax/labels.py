@@ -31,7 +31,10 @@ class AnyLabel(LabelTerm):
 
 @dataclass(frozen=True, slots=True)
 class DynamicLabels(LabelTerm):
-    """``$(names)`` and ``$all(names)`` (``every``), ``$any(names)``: a string or a list of them."""
+    """Labels that are computed at run time. ``names`` gives a string or a list of strings.
+
+    ``every`` is true for ``$(names)`` and ``$all(names)``, and false for ``$any(names)``.
+    """
 
     names: Expression
     every: bool = True

@@ -1,6 +1,7 @@
 """Values and names as text in the notation of Cypher.
 
-``_Notation`` writes lists, maps, nodes, relationships and paths. The forms differ in what is left:
+``_Notation`` formats lists, maps, nodes, relationships and paths. The four public formats differ in
+how they write scalar values:
 
     literal      makes the value again                date("2026-01-31")   (0.0 / 0.0)   "a"
     shown        is for people, as in cypher-shell    2026-01-31           NaN           "a"
@@ -68,7 +69,7 @@ class _Notation:
     """A way to write values. ``scalar`` formats one that has no other values in it."""
 
     scalar: Callable[[Any], str]
-    taken: Callable[[Any], Iterable[Any]] = iter  # the members of a list or map that are written
+    taken: Callable[[Any], Iterable[Any]] = iter  # selects the list or map items to write
 
     def text(self, value: Any) -> str:
         if type(value) in _SCALARS:
@@ -140,7 +141,7 @@ def _shown(value: Any) -> str:
 
 def short_text(value: Any, chars_max: int) -> str:
     """Format a value in at most ``chars_max`` characters, reading no more of it than that."""
-    members = count()  # each takes a character at least
+    members = count()  # each item takes at least one character, so ``chars_max`` items suffice
     notation = _Notation(
         _short, lambda items: takewhile(lambda _: next(members) < chars_max, items)
     )
@@ -188,7 +189,7 @@ def _vector_text(value: Any, scalar: Callable[[Any], str]) -> str:
 
 
 def temporal_function(value: Any) -> str:
-    """The name of the function that makes such a value, and of its type in CSV headers."""
+    """Return the Cypher function that constructs a temporal value, which is also its CSV type."""
     if isinstance(value, Duration):
         return "duration"
     if isinstance(value, Date):

@@ -25,9 +25,9 @@ class PathMode(Enum):
     effect only with ``REPEATABLE ELEMENTS``.
     """
 
-    WALK = "WALK"  # relationships and nodes
-    TRAIL = "TRAIL"  # nodes
-    ACYCLIC = "ACYCLIC"  # neither
+    WALK = "WALK"  # relationships and nodes may repeat
+    TRAIL = "TRAIL"  # only nodes may repeat
+    ACYCLIC = "ACYCLIC"  # nothing may repeat
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,11 +49,12 @@ class NodePattern:
 class RelationshipPattern:
     """``-[variable:A|B *1..3 {key: value} WHERE predicate]->``.
 
-    ``hops``: ``None`` for one hop, else (minimum, maximum), a missing end being ``None``.
-    ``test``: the type expression where it is more than alternatives; ``types`` is then empty.
-    ``filter``: what each step of several hops must satisfy; ``search``: which paths are wanted.
-    ``quantified``: the hops were written after the arrow, ``-[r]->{1,3}``: ``where`` and
-    ``properties`` are then about each relationship, and the variable must be new.
+    - ``hops`` is None for one hop, or else (minimum, maximum) with None for a missing bound.
+    - ``test`` is the type expression, unless that is a plain list like ``A|B``, which is in
+      ``types``. At most one of the two is set.
+    - ``filter`` is a condition on each hop, and ``search`` selects paths, as ``*BFS`` does.
+    - ``quantified`` says that the bounds follow the arrow, as in ``-[r]->{1,3}``. In that form,
+      ``where`` and ``properties`` apply to each relationship, and the variable must be new.
     """
 
     variable: str | None
@@ -71,7 +72,7 @@ class RelationshipPattern:
 
 @dataclass(frozen=True, slots=True)
 class QuantifiedPath:
-    """``((a)-[r]->(b) WHERE predicate){1,3}``: a path repeated, between two nodes of another one.
+    """A repeated part of a path pattern, such as ``((a)-[r]->(b) WHERE predicate){1,3}``.
 
     Inside it a variable is one node or relationship, outside it is a list of them. ``hops`` counts
     repetitions: (minimum, maximum or ``None``).
@@ -97,7 +98,9 @@ class PathSelector:
 
 @dataclass(frozen=True, slots=True)
 class PathPattern:
-    """Node, relationship, node ...; ``shortest``: ``None``, ``"one"`` (shortestPath), ``"all"``.
+    """A path of alternating nodes and relationships.
+
+    ``shortest`` is "one" for shortestPath, "all" for allShortestPaths, and otherwise None.
 
     ``where``: a predicate in the path's own parentheses, tested before any path is selected.
     """

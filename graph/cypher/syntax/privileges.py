@@ -134,13 +134,13 @@ class PrivilegeAction(StrEnum):
     EXECUTE_FUNCTION = "execute_function"
     EXECUTE_ADMIN = "execute_admin"
 
-    # Any of Memgraph's privileges. Each user's are translated to those above.
+    # Stands for any of Memgraph's privileges, which are translated to the above for each user.
     MEMGRAPH = "memgraph"
 
 
 @dataclass(frozen=True, slots=True)
 class PrivilegeDefinition:
-    """How a privilege is written, and where it stands among the others.
+    """The syntax of a privilege, and its place in the hierarchy of privileges.
 
     ``words`` is the spelling that is shown, and ``spellings`` are the others: ``A|B`` is a choice,
     and ``[A|B]`` may be left out. ``parent`` is the privilege that includes this one.
@@ -286,7 +286,7 @@ DEFINITIONS: Final[Mapping[PrivilegeAction, PrivilegeDefinition]] = {
     _P.EXECUTE_ADMIN: _dbms(
         "EXECUTE ADMIN PROCEDURES", spellings="EXECUTE ADMINISTRATOR PROCEDURES"
     ),
-    _P.MEMGRAPH: _graph("", Qualifier.NONE),  # it has a grammar of its own
+    _P.MEMGRAPH: _graph("", Qualifier.NONE),  # no spelling: see parser/commands/memgraph_roles.py
 }
 
 

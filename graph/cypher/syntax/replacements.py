@@ -58,6 +58,6 @@ _TABLE: Final = {
 
 
 def replacement(name: str) -> str:
-    """The end of the message that a function or procedure is unknown; empty without advice."""
+    """Return advice to append to the error for an unknown function or procedure, or "" if none."""
     name = name.lower()
     return next((f": {text}" for names, text in _TABLE.items() if re.fullmatch(names, name)), "")

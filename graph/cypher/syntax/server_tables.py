@@ -92,10 +92,10 @@ MORE_COLUMNS: Final = {
         "options",
     ),
 }
-# The column by which the names after the command select rows.
+# The column that a command's arguments are compared with, as in SHOW DATABASE name.
 CHOSEN_BY: Final = {"transactions": "transactionId", "databases": "name"}
 
 
 def parameter_of(what: str) -> str:
-    """The name of the parameter with the rows."""
+    """Return the name of the hidden parameter that holds the rows of ``SHOW what``."""
     return f"@{what}"

@@ -33,8 +33,8 @@ class SingleQuery:
 class Query:
     """One or more single queries joined by UNION; ``union_all[i]`` joins part i and i + 1.
 
-    ``version``: of Cypher, if it is a whole statement and one was chosen.
-    ``is_parallel``: the statement has ``CYPHER runtime=parallel``.
+    ``version`` is the chosen Cypher version, if any. Only a top-level query has one.
+    ``is_parallel`` says that the statement has ``CYPHER runtime=parallel``.
     """
 
     parts: tuple[SingleQuery, ...]
@@ -66,8 +66,8 @@ class GraphTypeBody:
     """The contents of the braces of ALTER CURRENT GRAPH TYPE."""
 
     elements: tuple[ElementType, ...] = ()
-    constraints: tuple[SchemaCommand, ...] = ()  # each as CREATE CONSTRAINT
-    dropped: tuple[str, ...] = ()  # the names of constraints
+    constraints: tuple[SchemaCommand, ...] = ()  # each in the form of a CREATE CONSTRAINT command
+    dropped: tuple[str, ...] = ()  # the names of the constraints to drop
     # The entity and name of each reference such as ``(:Person =>)``, which needs an element type.
     referenced: tuple[tuple[str, str], ...] = ()
 
@@ -91,10 +91,11 @@ class SchemaCommand:
     entity: str = "node"  # or "relationship"
     if_exists: bool = False  # IF NOT EXISTS, IF EXISTS
     mode: Mode = Mode.RUN
-    type: ValueType | None = None  # of a type constraint
+    type: ValueType | None = None  # the type that a property type constraint requires
     # Memgraph's CREATE: an existing definition is no error, and a constraint replaces an index.
     lenient: bool = False
-    # Of vector and full-text indexes: labels or types besides ``label``, and the map after OPTIONS.
+    # Only vector and full-text indexes have ``more_labels``: labels or types besides ``label``. For
+    # these indexes, ``options`` is the map after OPTIONS.
     more_labels: tuple[str, ...] = ()
     options: Expression | None = None
     body: GraphTypeBody | None = None
@@ -104,10 +105,9 @@ class SchemaCommand:
 class ShowCommand:
     """``SHOW INDEXES``, ``SHOW CONSTRAINTS``, ``SHOW PROCEDURES``, ``SHOW RAFT INFO`` ...
 
-    ``what`` is the text after SHOW in lower case, without the words that choose among rows:
-    ``types`` are the values of the column ``type`` that those allow, if any stand there. ``yields``
-    (column, name) is ``None`` without YIELD or with ``YIELD *``; ``where`` and ``returns`` see the
-    yielded names.
+    ``what`` names the listing in lower case, and ``types`` filters it by the column ``type``. For
+    SHOW RANGE INDEXES, they are "indexes" and ("RANGE",). ``yields`` holds (column, alias) pairs,
+    and is None without YIELD or with ``YIELD *``. ``where`` and ``returns`` see the aliases.
     """
 
     what: str

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 class InTransactions:
     """``IN [n CONCURRENT] TRANSACTIONS [OF rows ROWS] [ON ERROR ...] [REPORT STATUS AS status]``.
 
-    ``on_error``: ``fail``, ``continue`` or ``break``. ``retried``: RETRY stands before it.
+    ``on_error`` is ``fail``, ``continue`` or ``break``. ``retried`` is true for ON ERROR RETRY.
     """
 
     rows: Expression | None = None
@@ -30,8 +30,8 @@ class InTransactions:
 class CallSubquery(Clause):
     """``[OPTIONAL] CALL (imports) { query }``.
 
-    ``imports``: the variables of the scope clause; ``None`` where there is none, so that a WITH at
-    the beginning of each part of ``query`` imports. ``everything``: the scope clause is ``(*)``.
+    ``imports`` are the variables in the parentheses. Without parentheses it is None, and each part
+    of ``query`` imports variables by a leading WITH. ``everything`` is true for ``CALL (*)``.
     """
 
     query: Query

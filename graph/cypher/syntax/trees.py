@@ -53,7 +53,7 @@ GQL_NAMES = {
     "zoned_datetime": "datetime",
     "zoned_time": "time",
 }
-# The functions that have another meaning in Memgraph's dialect, and their names with that meaning.
+# Maps each function that behaves differently in Memgraph to the internal name of that variant.
 MEMGRAPH_NAMES = {
     name: f"@memgraph_{name}"
     for name in (
@@ -100,7 +100,7 @@ REDUCED_PAIR = " pair"
 
 UPDATING = (Create, Merge, syntax.Set, syntax.Remove, syntax.Delete, syntax.Foreach)
 
-# The expressions that are computed by an inner plan.
+# The pattern and subquery expressions, each of which is computed by a subplan.
 PATTERNS = (
     syntax.PatternPredicate,
     syntax.PatternCount,
@@ -159,10 +159,10 @@ def children(expression: Expression) -> list[Expression]:
 
 
 def declared_anew(clause: Clause) -> set[str]:
-    """Names that a CREATE or MERGE can only mean as new variables.
+    """Return the variables that a CREATE or MERGE must be declaring, rather than referring to.
 
-    They are those of nodes that stand alone or have labels or properties, and of relationships. In
-    FOREACH they hide what has the same name outside.
+    These are the variables of paths, of relationships, and of nodes that stand alone or have labels
+    or properties. Inside FOREACH, they shadow outer variables of the same name.
     """
     patterns = clause.patterns if isinstance(clause, Create) else ()
     if isinstance(clause, Merge):
@@ -317,7 +317,7 @@ def _pattern_variables(expression: Expression) -> Iterator[str]:
 def substitute(expression: Expression, mapping: Mapping[Expression, Expression]) -> Expression:
     """Replace every sub-expression equal to a key of ``mapping`` by its value, outermost first.
 
-    A key that uses a variable is not looked for where a lambda has bound that name anew.
+    A key is not replaced inside a lambda that shadows one of the key's variables.
     """
     if not mapping:
         return expression
@@ -363,7 +363,10 @@ def names_of_path(path: syntax.PathPattern) -> frozenset[str]:
 
 
 def judges_each(path: syntax.PathPattern, predicate: Expression) -> str:
-    """ "relationships" or "nodes" if a path's predicate tests each of these by itself."""
+    """Recognize an ``all`` or ``none`` predicate that tests each element of a path independently.
+
+    Return "relationships" or "nodes" for the elements that it tests, or "" for any other predicate.
+    """
     if not isinstance(predicate, syntax.Quantifier) or predicate.quantifier not in ("all", "none"):
         return ""
     test = predicate.predicate

@@ -47,7 +47,7 @@ Names = frozenset[str]
 
 _BINDING_TYPES = (Lambda, ListComprehension, Quantifier, Reduce)
 _PATTERN_TYPES = frozenset(PATTERNS)
-# The nodes that name a variable in a field, and not by a ``Variable``.
+# The tree nodes that hold a variable's name as a string, rather than as a ``Variable`` node.
 _PATTERN_PARTS = (NodePattern, PathPattern, RelationshipPattern)
 _NAMING_TYPES = (*_PATTERN_PARTS, RemoveLabels, SetLabels, SetProperties)
 # A control character stands between a name and the number that makes it unique.
@@ -58,12 +58,12 @@ _Tree = TypeVar("_Tree")
 
 
 def numbered_name(name: str, number: int) -> str:
-    """The identity of a further variable that is written as ``name``. Numbers begin with 1."""
+    """Return a unique internal name for another variable called ``name``. Numbers begin with 1."""
     return f"{name}{_SEPARATOR}{number}"
 
 
 def derived_name(identity: str, number: int) -> str:
-    """The identity of a variable that a rewrite makes in place of another one."""
+    """Return a unique internal name for a variable that a rewrite derives from ``identity``."""
     return numbered_name(numbered_name(identity, 0), number)
 
 
@@ -73,7 +73,7 @@ def written_name(identity: str) -> str:
 
 
 def nodes_below(node: object) -> list[object]:
-    """The nodes directly below a node or in a tuple, those in tuples within it included."""
+    """Return the direct children of a tree node or tuple, with nested tuples flattened."""
     found: list[object] = []
     _gather(node, found)
     return found
@@ -179,7 +179,7 @@ def _free_around(node: Lambda | ListComprehension | Quantifier | Reduce) -> Name
 
 
 def with_children(tree: _Tree, change: Callable[[object], object]) -> _Tree:
-    """A node or tuple with each node directly below it changed; the same object if none differs."""
+    """Apply ``change`` to each child of a node or tuple. Return ``tree`` itself if none changes."""
     if isinstance(tree, tuple):
         # A loop, since a comprehension would take a frame of the stack for each level of the tree.
         parts, is_changed = [], False
@@ -205,7 +205,9 @@ def with_children(tree: _Tree, change: Callable[[object], object]) -> _Tree:
 
 
 def rewrite(tree: _Tree, visit: Callable[[object], object]) -> _Tree:
-    """The tree with every (outermost) node for which ``visit`` gives one replaced by that."""
+    """Rewrite a tree top-down. ``visit`` returns a node's replacement, or None to descend into
+    it.
+    """
 
     def changed(node: object) -> object:
         replacement = visit(node)
@@ -215,7 +217,7 @@ def rewrite(tree: _Tree, visit: Callable[[object], object]) -> _Tree:
 
 
 def rename_variables(tree: _Tree, names: Mapping[str, str]) -> _Tree:
-    """A bound tree with other variables in place of some, in patterns too."""
+    """Rename variables, also in patterns. The binder must already have made all names unique."""
 
     def renamed(node: object) -> object:
         if isinstance(node, Variable):

@@ -1,1 +1,1 @@
-"""Single clauses and parts of them, most of which are rewritten to simpler ones."""
+"""Parsers for individual clauses. Most of them rewrite their clause to simpler clauses."""

@@ -35,7 +35,8 @@ __all__ = ["column_names", "with_named_columns"]
 def with_named_columns(query: Query, given: Iterable[str]) -> Query:
     """The query with the names of columns in place of ``RETURN *``.
 
-    ``given``: the input variables of each part. Raises ``CypherSyntaxError`` if there are none.
+    ``given`` are the input variables of each part of the query. Raises ``CypherSyntaxError`` if a
+    RETURN would have no columns.
     """
     return replace(query, parts=tuple(_named(part, given) for part in query.parts))
 
@@ -75,7 +76,7 @@ def _projected(projection: Projection, before: Iterable[str]) -> list[str]:
 
 
 def _variables(clauses: Iterable[Clause], given: Iterable[str]) -> dict[str, None]:
-    """The variables after some clauses."""
+    """Return the variables in scope after ``clauses``, if ``given`` are in scope before them."""
     names = dict.fromkeys(given)
     for clause in clauses:
         if isinstance(clause, With):

@@ -35,7 +35,7 @@ _UNITS: Final = ("MB", "KB")
 
 
 def read_directives(parser: TokenCursor) -> Expression | None:
-    """Read ``USING ...`` if it is next, and return the rows of PERIODIC COMMIT."""
+    """Read any ``USING ...`` directives. Return the batch size of PERIODIC COMMIT, or None."""
     rows: Expression | None = None
     if not parser.accept_word("USING"):
         return None
@@ -58,7 +58,7 @@ def read_directives(parser: TokenCursor) -> Expression | None:
 
 
 def read_memory_limit(parser: TokenCursor, of: str) -> None:
-    """Step over ``QUERY MEMORY LIMIT 100 MB`` or the same of a PROCEDURE, if it is next."""
+    """Skip a directive such as ``QUERY MEMORY LIMIT 100 MB``. ``of`` is QUERY or PROCEDURE."""
     if not (_follows(parser, "MEMORY") and parser.accept_any(of)):
         return
     _expect(parser, "MEMORY")

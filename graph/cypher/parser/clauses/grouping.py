@@ -1,12 +1,12 @@
-"""GROUP BY, in terms of a WITH that groups before the projection.
+"""Rewrites GROUP BY to a WITH that aggregates before the projection.
 
 ::
 
     RETURN a.x + 1 AS y, count(*) AS c GROUP BY a.x ORDER BY a.x
         WITH a.x AS key, count(*) AS c RETURN key + 1 AS y, c ORDER BY key
 
-Columns without an aggregate are grouping keys anyway. So the projection stays as it is if its other
-columns are the keys, which is the usual case.
+Cypher implicitly groups by the columns that do not aggregate. In the usual case, GROUP BY lists
+exactly those columns, and no WITH is needed.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class GroupBy(NamedTuple):
 def grouped(
     parser: Parser, clause: _Projecting, group_by: GroupBy
 ) -> tuple[With | None, _Projecting]:
-    """The clause, and the WITH that must stand before it, if it needs one.
+    """Rewrite a clause with GROUP BY. Return a WITH to insert before it (or None), and the clause.
 
     Raises ``CypherSyntaxError``: a column is neither made of the keys nor an aggregate.
     """
@@ -52,7 +52,8 @@ def grouped(
         projection = replace(projection, distinct=projection.distinct or not totals)
         if projection.star and group_by.keys is not None:
             names = frozenset(key.name for key in keys if isinstance(key, Variable))
-            projection = replace(projection, keys=names)  # the analysis knows what * means
+            # The analysis checks the keys, because it knows which variables * includes.
+            projection = replace(projection, keys=names)
         return None, replace(clause, projection=projection)
     columns = {key: _column(key, number) for number, key in enumerate(sorted(keys, key=repr))}
     grouping = tuple(ProjectionItem(key, column.name, True) for key, column in columns.items())

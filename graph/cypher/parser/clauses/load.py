@@ -1,4 +1,4 @@
-"""LOAD CSV in the spellings of Neo4j and of Memgraph, as the call that it becomes.
+"""Parses LOAD CSV in the syntax of Neo4j or Memgraph, and rewrites it to a procedure call.
 
 ::
 
@@ -6,8 +6,8 @@
     LOAD CSV FROM file (WITH | NO) HEADER
         [IGNORE BAD] [DELIMITER ';'] [QUOTE '|'] [NULLIF ''] AS row
 
-``linenumber()`` and ``file()`` are columns of that call, which every WITH behind it passes on until
-one aggregates. Without such columns they are null.
+``linenumber()`` and ``file()`` read hidden columns of that call. Each later WITH passes these
+columns on, until one aggregates. Where the columns are not in scope, both functions return null.
 """
 
 from __future__ import annotations
@@ -33,7 +33,8 @@ if TYPE_CHECKING:
 
 __all__ = ["PLACE_FUNCTIONS", "place_in_file", "read_load_csv", "with_place"]
 
-# The functions, and the columns that they read; no client writes a name that begins with a blank.
+# Maps each function to the hidden column that it reads. The leading space keeps these names apart
+# from the client's variables.
 PLACE_FUNCTIONS: Final = {"linenumber": " linenumber", "file": " file"}
 
 _ENDS = ("EOF", ";", "}", "UNION")
@@ -46,7 +47,7 @@ def read_load_csv(parser: Parser) -> CallProcedure | None:
         return None
     if not parser.accept_word("CSV"):
         word = parser.values[parser.at].upper()
-        if word in ("FROM", "WITH", "PARQUET", "JSONL"):  # of Kuzu and Memgraph
+        if word in ("FROM", "WITH", "PARQUET", "JSONL"):  # Kuzu's and Memgraph's forms of LOAD
             parser.error(f"There is no LOAD {word}: {FILES}")
         parser.fail("CSV")
     headers = parser.accept("WITH")

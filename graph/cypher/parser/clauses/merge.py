@@ -1,8 +1,9 @@
-"""Forms of MERGE that become plain ones.
+"""Rewrites special forms of MERGE to plain MERGE clauses.
 
-``MERGE (a {x: 1})-->(b {y: a.x})`` refers to what it makes. Neo4j has deprecated that.
+``MERGE (a {x: 1})-->(b {y: a.x})`` reads a property of a node in its own pattern. Neo4j has
+deprecated this form.
 
-Two procedures that tools write graphs with are a MERGE each::
+Tools often write graphs with two APOC procedures. A call of either becomes a MERGE::
 
     CALL apoc.merge.node(labels, {key: value}, onCreate, onMatch) YIELD node
     MERGE (node:$(labels) {key: value}) ON CREATE SET node += onCreate ON MATCH SET node += onMatch
@@ -10,9 +11,9 @@ Two procedures that tools write graphs with are a MERGE each::
     CALL apoc.merge.relationship(start, type, {key: value}, onCreate, end, onMatch) YIELD rel
     MERGE (start)-[rel:$(type) {key: value}]->(end) ON CREATE SET ... ON MATCH SET ...
 
-That runs for all rows at once. It needs the identifying properties as a map literal, and variables
-for the nodes; any other call is left to the procedure. Memgraph's merge.node and merge.relationship
-are the same.
+The MERGE processes all rows at once. The rewrite needs a map literal for the identifying
+properties, and variables for the nodes. Any other call runs the procedure itself. Memgraph's
+merge.node and merge.relationship are treated in the same way.
 """
 
 from __future__ import annotations
@@ -46,13 +47,14 @@ __all__ = ["read_merge", "with_own_values"]
 
 Part = TypeVar("Part", NodePattern, RelationshipPattern | QuantifiedPath)
 _NODE, _RELATIONSHIP = "apoc.merge.node", "apoc.merge.relationship"
-# Name -> its column, the least and the greatest number of arguments.
+# ``_MEMGRAPH`` maps Memgraph's procedure names to APOC's. ``_CALLS`` maps each procedure to its
+# output column and its minimum and maximum number of arguments.
 _MEMGRAPH = {"merge.node": _NODE, "merge.relationship": _RELATIONSHIP}
 _CALLS = {_NODE: ("node", 2, 4), _RELATIONSHIP: ("rel", 5, 6)}
 
 
 def read_merge(call: CallProcedure) -> CallProcedure | Merge:
-    """The MERGE that a call means, or a call of the procedure that does the same."""
+    """Rewrite a call of a merge procedure to MERGE if possible. Any other call stays a call."""
     kind = _MEMGRAPH.get(call.name, call.name)
     if kind not in _CALLS:
         return call
@@ -63,13 +65,13 @@ def read_merge(call: CallProcedure) -> CallProcedure | Merge:
     if not isinstance(identity, MapLiteral) or not plain or call.all_columns:
         return replace(call, name=kind)
     properties = identity if identity.items else None
-    # No client can write such a name.
+    # Without YIELD, use a generated variable name that cannot clash with the client's.
     variable = yields[0][1] if yields else f"@merged {call.position}"
     if kind == _NODE:
         if properties is None:
             return replace(call, name=kind)
         labels = arguments[0]
-        if not isinstance(labels, ListLiteral):  # null means none
+        if not isinstance(labels, ListLiteral):  # treat null as an empty list of labels
             labels = FunctionCall("coalesce", (labels, ListLiteral(())))
         names = DynamicLabels(labels)
         pattern = PathPattern(None, (NodePattern(variable, (), properties, names),), ())

@@ -47,14 +47,15 @@ from rayft.graph.cypher.syntax.trees import aggregates
 
 __all__ = ["as_clauses", "before_next", "chosen", "part_of"]
 
-# Clients write no names with leading blanks. The text offset keeps nested ones distinct.
+# Names of generated variables. The leading spaces keep them apart from the client's names. ``{}``
+# is filled with an offset into the query text, so that nested queries get different names.
 _BRANCH: Final = "  branch {}"  # the number of the branch that runs
 _TABLE: Final = "  table {}"  # the rows before a UNION, each as a list
 _ROW: Final = "  row"
 
 
 def before_next(query: Query, given: Sequence[str], position: int) -> tuple[Clause, ...]:
-    """``query NEXT`` as clauses that the next query goes on from.
+    """Rewrite the query before NEXT to clauses, to which the next query can be appended.
 
     ``given``: the columns that the query starts with.
     """
@@ -63,7 +64,7 @@ def before_next(query: Query, given: Sequence[str], position: int) -> tuple[Clau
         return (*clauses, With(last.projection, None, "RETURN before NEXT", position=last.position))
     if not isinstance(last, Finish):
         clauses.append(last)
-    # One row without columns, however many there were.
+    # A query without RETURN passes exactly one row without columns to the next query.
     counted = _projection([(CountStar(position=position), _ROW)], position)
     ending = (With(each, None, position=position) for each in (counted, _projection([], 0)))
     return (*clauses, *ending)
@@ -102,7 +103,7 @@ def chosen(
 ) -> Query:
     """Rewrite a conditional query to run the first branch whose predicate is true.
 
-    ``given``: the columns of a query before, which are variables of the branches.
+    ``given`` are the columns of the query before NEXT, which every branch can read.
     """
     branches = [with_named_columns(branch, given) for branch in branches]
     numbers = [Literal(number, position=position) for number in range(len(branches) + 1)]
@@ -113,7 +114,8 @@ def chosen(
     parts: list[SingleQuery] = []
     for number, query in zip(numbers, branches, strict=False):
         guard = With(_star(), Binary("=", branch, number, position=position), position=position)
-        # An aggregate gives a row even for empty input, so the guard must stand outside.
+        # An aggregation returns a row even for empty input. So a branch that aggregates becomes a
+        # subquery, which runs only for the rows that pass the guard.
         apart = len(query.parts) > 1 or _aggregates(query.parts[0])
         inner = _called(query, position) if apart else query.parts[0].clauses
         parts.append(SingleQuery((guard, *inner)))
@@ -129,7 +131,7 @@ def _aggregates(part: SingleQuery) -> bool:
 
 
 def part_of(query: Query, given: Sequence[str], position: int) -> SingleQuery:
-    """A whole query as one part of a UNION."""
+    """Turn a query into one part of a UNION. A query with its own UNION becomes a subquery."""
     if len(query.parts) == 1:
         return query.parts[0]
     return SingleQuery(_called(with_named_columns(query, given), position))

@@ -1,12 +1,12 @@
-"""The procedures that store an embedding, as the SET that each one is.
+"""Rewrites calls of the procedures that store an embedding to SET clauses.
 
 ::
 
     CALL db.create.setNodeVectorProperty(node, key, vector)
     SET node[key] = vector rounded to 32 bits a number
 
-So they run for all rows at once, and they behave like SET. The older
-``db.create.setVectorProperty`` gives the node back: ``WITH *, node AS name`` follows.
+The rewritten calls process all rows at once, and behave like SET. The older procedure
+``db.create.setVectorProperty`` yields the node, so ``WITH *, node AS name`` follows its SET.
 """
 
 from __future__ import annotations

@@ -48,7 +48,10 @@ def _parent(reader: CommandReader, keyword: str = "FROM") -> Text | None:
 
 
 def _name(reader: CommandReader, condition: str) -> tuple[Text, Text | None, bool]:
-    """Read the branch and its parent, with ``condition`` before or behind the parent."""
+    """Read the names of a branch and its parent, and whether the words ``condition`` are present.
+
+    ``condition``, such as IF EXISTS, may stand before or after the parent.
+    """
     name, has_condition = reader.dashed_name(), reader.accept(condition)
     return name, _parent(reader), has_condition or reader.accept(condition)
 

@@ -179,7 +179,7 @@ def _value(reader: CommandReader) -> Text | int:
 
 
 def _skip_topology(reader: CommandReader) -> None:
-    """Skip the numbers of primaries and secondaries, since every server has every database."""
+    """Skip the numbers of primaries and secondaries after TOPOLOGY, which have no effect."""
     while True:
         _ = reader.text() if reader.next_is("parameter") else reader.integer("a number of servers")
         reader.expect("PRIMARIES", "PRIMARY", "SECONDARIES", "SECONDARY")
@@ -257,7 +257,7 @@ DATABASE_FORMS: Final = (
     Form("START|STOP|RESUME|SUSPEND DATABASE", _start_or_stop, "START | STOP DATABASE name"),
     Form("DROP DATABASE", _drop, "DROP DATABASE name [IF EXISTS] [CASCADE ALIASES]"),
     Form("RENAME DATABASE", _rename, "RENAME DATABASE name TO new_name"),
-    # Neo4j's aliases for other clusters have a password.
+    # These forms are secret, because Neo4j's syntax for a remote alias includes a password.
     Form("CREATE ALIAS", _create_alias, _CREATE_ALIAS, secret=True),
     Form("CREATE OR REPLACE ALIAS", _create_alias, _CREATE_ALIAS, secret=True),
     Form("ALTER ALIAS", _alter_alias, "ALTER ALIAS name SET DATABASE TARGET target", secret=True),

@@ -1,7 +1,7 @@
 """Commands of Memgraph, Neo4j and Kuzu that have no counterpart here.
 
-A command that asks for what always holds has no effect. The others are refused with advice on what
-to use instead, rather than as mistakes in Cypher.
+A command that requests behaviour which Rayft always has is accepted, and does nothing. The other
+commands are refused with advice on what to use instead, rather than with a generic syntax error.
 """
 
 from __future__ import annotations
@@ -45,7 +45,10 @@ def _analyze(reader: CommandReader) -> Action:
 
 
 def _global_edge_index(reader: CommandReader) -> Action:
-    """Accept the index that Memgraph makes for time to live. ENABLE TTL has its own here."""
+    """Accept and ignore Memgraph's global edge index on ``ttl``, and refuse any other.
+
+    Rayft does not need that index, because ENABLE TTL has an index of its own.
+    """
     parser = reader.parser
     if all(map(parser.accept, ("ON", ":", "("))) and parser.any_name("a property key") == "ttl":
         parser.expect(")")
@@ -71,7 +74,8 @@ FOREIGN_FORMS: Final = (
     _accepted("STORAGE MODE IN_MEMORY_TRANSACTIONAL"),
     Form("ANALYZE GRAPH", _analyze),
     Form("FREE MEMORY", lambda _: FreeMemory()),
-    # Every write is on the disks of a majority, and snapshots are taken as the log grows.
+    # CREATE SNAPSHOT does nothing: every write is already on the disks of a majority, and snapshots
+    # are taken automatically as the log grows.
     _accepted("CREATE SNAPSHOT"),
     # Isolation is always snapshot isolation, or better.
     _accepted(f"{_LEVEL} SNAPSHOT ISOLATION"),

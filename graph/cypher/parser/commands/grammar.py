@@ -51,18 +51,20 @@ _FORMS: Final[dict[Keywords, Form | None]] = {
     )
     for words in spellings(form.keywords)
 }
-_FORMS["SHOW", "USER", "DEFINED"] = None  # FUNCTIONS, which the engine shows
+# SHOW USER DEFINED FUNCTIONS is not a command about users. The engine runs it.
+_FORMS["SHOW", "USER", "DEFINED"] = None
 _FIRST_WORDS: Final = frozenset(words[0] for words in _FORMS)
 # The lookahead in tokens. It covers the longest form, or CALL with a four-part name, plus one.
 _WORDS_MAX: Final = 10
 
 
 def _keywords(words: Sequence[str]) -> Keywords:
-    """The longest beginning of ``words`` that is a form; empty if they begin no command."""
+    """Return the longest prefix of ``words`` that names a command, or () if there is none."""
     for count in range(len(words), 0, -1):
         keywords = tuple(words[:count])
         if keywords in _FORMS:
-            names_path = "=" in words[count : count + 1]  # CREATE user = (a)-[:R]->(b)
+            # Before ``=``, the last word is a path variable: CREATE user = (a)-[:R]->(b)
+            names_path = "=" in words[count : count + 1]
             return () if names_path or _FORMS[keywords] is None else keywords
     return ()
 
@@ -95,7 +97,8 @@ def _read(parser: Parser, keywords: Keywords, mode: Mode) -> Command | None:
         return None
     selection = reader.selection(" ".join(keywords[1:]).lower()) if keywords[0] == "SHOW" else None
     if not reader.at_end():
-        if isinstance(action, ShowDatabases):  # before other clauses, it is a clause of a query
+        # More clauses follow, so SHOW DATABASES must be parsed as a clause of a query.
+        if isinstance(action, ShowDatabases):
             return None
         reader.fail("the end of the command")
     text = parser.tokens.text
@@ -103,14 +106,14 @@ def _read(parser: Parser, keywords: Keywords, mode: Mode) -> Command | None:
 
 
 class Opening(NamedTuple):
-    """How a statement begins, behind its comments, CYPHER options, EXPLAIN, PROFILE and USE.
+    """The first words of a statement, after any comments, CYPHER, EXPLAIN, PROFILE and USE.
 
     ``words`` are its first words in upper case, the dots between them, and the next symbol.
     """
 
     words: Keywords
     explained: bool
-    version: str  # of Cypher, if the text names one
+    version: str  # the Cypher version, if the text names one
 
     @property
     def command(self) -> str:
@@ -136,7 +139,7 @@ class Opening(NamedTuple):
 
 
 def opening(text: str) -> Opening:
-    """Read the first words of any text, in time that does not depend on the rest."""
+    """Read only the first words of a statement, without tokenizing the rest of the text."""
     found = _opening(text)
     if found.words[-1:] == ("\\",):  # a letter may be written as \u0041
         return _opening(with_escapes_read(text[:TEXT_CHARS_MAX]))
@@ -154,17 +157,17 @@ def _opening(text: str) -> Opening:
 
 
 def _prefix_length(words: Sequence[str]) -> int:
-    """How many of up to three words stand before the statement proper."""
+    """Return how many of the next three tokens form a prefix to skip, such as EXPLAIN or USE x."""
     first, second = (*words, "", "")[:2]
     if first in ("CYPHER", "EXPLAIN", "PROFILE", ";") or first[:1].isdigit():
         return 1
     if first in ("USE", ".") and second not in ("DATABASE", "\\"):  # USE a.b
         return 2
-    return 3 if second == "=" and words[-1] != "\\" else 0  # runtime=slotted
+    return 3 if second == "=" and words[-1] != "\\" else 0  # an option: runtime=slotted
 
 
 def _tokens(text: str) -> Iterator[str]:
-    """Words and numbers in upper case, the symbols ``. = ;``, and the first other symbol."""
+    """Yield the leading tokens in upper case, ending with the first symbol other than ``. = ;``."""
     for match in TOKEN_PATTERN.finditer(text, 0, TEXT_CHARS_MAX):
         group = match.lastgroup
         if group in ("word", "number"):

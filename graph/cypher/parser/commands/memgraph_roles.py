@@ -42,7 +42,7 @@ PARALLEL_EXECUTION
 """
 _CLAUSES: Final = tuple(_WORDS.split())
 _PERMISSIONS: Final = ("CREATE", "READ", "UPDATE", "DELETE")
-# Before 3.7 each level included the lower ones.
+# Before Memgraph 3.7, each permission level included the lower levels.
 _LEVELS: Final = {"READ": ("READ",), "UPDATE": ("READ", "UPDATE"), "CREATE_DELETE": _PERMISSIONS}
 _OLDER_PLACES: Final = {"LABELS": NODE, "EDGE_TYPES": RELATIONSHIP}
 _PLACES: Final = {
@@ -146,7 +146,8 @@ def _to(reader: CommandReader, change: ChangePrivileges) -> Action:
 def _kind(reader: CommandReader) -> str:
     """Read USER or ROLE if it stands before a name, and return it."""
     kind = reader.expect("USER", "ROLE") if reader.next_is("USER", "ROLE") else ""
-    if kind and (reader.at_selection() or reader.next_is("TO", "ON", ",")):  # it was the name
+    # No name follows, so the word USER or ROLE was itself the name.
+    if kind and (reader.at_selection() or reader.next_is("TO", "ON", ",")):
         reader.parser.at -= 1
         return ""
     return kind

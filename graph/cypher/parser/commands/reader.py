@@ -50,7 +50,11 @@ def spellings(keywords: str) -> Iterator[tuple[str, ...]]:
 
 
 def word_at(tokens: Tokens, at: int) -> str:
-    """A word in upper case; the kind, in lower case, of a name in backquotes or another token."""
+    """Return token ``at`` in the form that is compared with keywords.
+
+    An unquoted word is returned in upper case. Any other token gives its kind in lower case, such
+    as "string", or "name" for a name in backquotes.
+    """
     if at >= len(tokens.kinds):
         return "EOF"
     kind = tokens.kinds[at]
@@ -68,7 +72,7 @@ class CommandReader:
         self.name = " ".join(keywords)
         self._usage = form.usage or self.name
         self._secret = form.secret
-        self._yielded: list[str] = []  # by the selections that were read so far
+        self._yielded: list[str] = []  # the variables of the YIELD clauses read so far
 
     # ------------------------------------------------------------------ keywords
 
@@ -126,7 +130,7 @@ class CommandReader:
         return self.identifier(), precedes or self.accept("IF NOT EXISTS")
 
     def dashed_name(self) -> Text:
-        """Read a name that may have dots and dashes, such as that of a database; or ``text``."""
+        """Read a name that may have dots and dashes (a database's), a string, or a parameter."""
         parser = self.parser
         if parser.kinds[parser.at] not in _IN_BARE_NAMES:
             return self.text() if self.next_is("string", "parameter") else self.fail("a name")

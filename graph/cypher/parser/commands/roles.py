@@ -114,7 +114,9 @@ def _drop(reader: CommandReader) -> Action:
 
 
 def _privileges(reader: CommandReader) -> Action:
-    reader.parser.at -= len(reader.keywords) - 1  # ROLE MANAGEMENT ON has only chosen this form
+    # Rewind to just after the verb. ROLE MANAGEMENT ON is among a form's keywords only to tell that
+    # form from GRANT ROLE or REVOKE ROLE.
+    reader.parser.at -= len(reader.keywords) - 1
     verb = reader.name = reader.keywords[0]
     if verb == "REVOKE" and reader.next_is("GRANT", "DENY"):
         verb += " " + reader.expect("GRANT", "DENY")
@@ -153,7 +155,7 @@ def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivile
 
 
 def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> ChangePrivileges:
-    """Read ON and what follows it. ``words`` may mean one privilege for each scope."""
+    """Read ON and the scope, which decides which privilege ``words`` (such as ALL) means."""
     reader.expect("ON")
     if reader.next_is("CIDR"):
         raise _unsupported("LOAD ON CIDR", "Grant LOAD ON ALL DATA")
@@ -171,7 +173,7 @@ def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> Chan
     if qualifier is Qualifier.NONE or not reader.next_is(*_ELEMENTS):
         return replace(change, elements=(NODE, RELATIONSHIP))
     change = replace(change, elements=_ELEMENTS[reader.expect(*_ELEMENTS)], names=_names(reader))
-    reader.accept("( * )")  # as Neo4j 4 shows it
+    reader.accept("( * )")  # Neo4j 4 prints this suffix, which has no effect
     return change
 
 
@@ -180,7 +182,7 @@ def _databases(reader: CommandReader) -> tuple[Text, ...]:
 
 
 def _names(reader: CommandReader) -> tuple[str, ...]:
-    """Read labels, types or keys; none for ``*``."""
+    """Read a list of labels, types or keys. Return an empty tuple for ``*``."""
     if reader.accept("*"):
         return ()
     return reader.list_of(lambda: reader.parser.any_name("a name or '*'"))

@@ -51,7 +51,7 @@ def _steps(reader: CommandReader) -> Action | None:
         )
     if any(step.terminates for step in steps):
         return TerminateTransactions(tuple(steps))
-    # Before other clauses, SHOW TRANSACTIONS is a clause of a query.
+    # If more clauses follow, return None, so that the statement is parsed as a query.
     return ShowTransactions(tuple(steps)) if reader.at_end() else None
 
 

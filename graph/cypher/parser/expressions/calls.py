@@ -52,7 +52,8 @@ def read_call(parser: ExpressionParser) -> Expression:
         parts.append(parser.any_name("a function name"))
     name = ".".join(parts).lower()
     parser.expect("(")
-    word = "" if name in parser.own_functions else name  # users' functions have no syntax
+    # A user-defined function never gets the special syntax of a built-in with the same name.
+    word = "" if name in parser.own_functions else name
     if word == "trim" and parser.kinds[parser.at] != ")":
         return _trim(parser, position)
     if word == "allreduce":

@@ -25,11 +25,11 @@ def read_case(parser: ExpressionParser) -> Expression:
     """Read ``CASE [subject] WHEN ... END``."""
     position = parser.starts[parser.at]
     parser.at += 1
-    # Its tree is higher than its nesting: a condition may be a test of the subject.
+    # Count an extra level, because a test of the subject adds a node to the tree.
     parser.deeper()
     searched = parser.kinds[parser.at] == "WHEN"
     if searched and parser.kinds[parser.at + 1] == "WHEN":
-        # One of the two is a variable: CASE when WHEN 1, or CASE WHEN when = 1.
+        # One of the two WHENs is a variable: ``CASE when WHEN 1`` or ``CASE WHEN when = 1``.
         searched = not parser.begins_operand(parser.at + 2)
     subject = None if searched else parser.climb(1)
     conditions: list[_Alternatives] = []
@@ -56,7 +56,8 @@ def _when(parser: ExpressionParser) -> _Alternatives:
     found: _Alternatives = []
     while True:
         subject = CaseSubject(position=parser.starts[parser.at])
-        alone = parser.kinds[parser.at + 1] in (",", "THEN")  # WHEN contains THEN: a variable
+        # A single word is a variable even if it looks like an operator: WHEN contains THEN ...
+        alone = parser.kinds[parser.at + 1] in (",", "THEN")
         test = None if alone else parser.predicate_of(subject)
         found.append((parser.climb(1), False) if test is None else (test, True))
         if not parser.accept(","):

@@ -16,12 +16,13 @@ if TYPE_CHECKING:
 __all__ = ["chronological_relation"]
 
 _RELATIONS: Final = (("BEFORE",), ("AFTER",), ("SAME", "INSTANT"), ("SAME", "REPRESENTATION"))
-# Tokens that can begin the right operand. Before any other, the words are labels.
+# Tokens that can begin the right operand. If another token follows, a word such as BEFORE is a
+# label, as in ``n IS Before``.
 _MOMENT: Final = {"(", "CASE", "FLOAT", "INTEGER", "NAME", "NULL", "PARAMETER", "STRING"}
 
 
 def chronological_relation(parser: TokenCursor) -> str | None:
-    """Step over the name of such a relation behind IS or IS NOT, if one follows."""
+    """Consume and return BEFORE, AFTER, SAME INSTANT or SAME REPRESENTATION, if one is next."""
     at = parser.at
     for words in _RELATIONS:
         if all(map(parser.accept_word, words)) and parser.kinds[parser.at] in _MOMENT:

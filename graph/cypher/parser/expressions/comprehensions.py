@@ -1,11 +1,11 @@
-"""Expressions of Cypher 25 with variables of their own, written as older ones.
+"""Rewrites Cypher 25's map comprehensions and ``allReduce`` to older kinds of expression.
 
 ::
 
     {k: v IN map WHERE p | key: value}           entries of a map, or {x IN list | key: value}
     allReduce(a = initial, x IN list | step, p)  whether p holds after every step
 
-And aggregates of Memgraph's, written as ``collect``::
+Two of Memgraph's aggregating functions are rewritten to ``collect``::
 
     collect(key, value)                          a map of all pairs
     project(path), project(nodes, edges)         the nodes and relationships of all, each once

@@ -1,4 +1,4 @@
-"""Operands: literals, variables, lists and maps, and the choice among all other kinds.
+"""Parses operands. Literals, variables, lists and maps are read here, the rest in other modules.
 
 Two tables at the end choose the function that reads an operand: by its first token, and by the name
 of a call whose arguments are not all expressions (``any(x IN list WHERE ...)``).
@@ -56,7 +56,7 @@ from rayft.graph.cypher.syntax import (
 
 __all__ = ["ExpressionParser"]
 
-# Tokens that can follow a variable, but not a keyword.
+# A keyword that is followed by one of these tokens can only be meant as a variable.
 _AFTER_VARIABLE: Final = frozenset(
     {")", "+", ",", "/", "<", "<=", "<>", "=", "=~", ">", ">=", "]", "^", "|", "}", "EOF"}
     | {"AND", "AS", "CONTAINS", "ENDS", "IN", "IS", "OR", "STARTS", "XOR"}
@@ -156,7 +156,7 @@ class ExpressionParser(OperatorParser):
         return MethodType(reader, self)
 
     def _stands_for_variable(self) -> bool:
-        """Whether the keyword that is next can only be meant as a variable, by what follows."""
+        """Whether the next token is a keyword that the token after it shows to be a variable."""
         at = self.at
         if self.kinds[at] not in RESERVED or self.kinds[at - 1] in ("CASE", "ELSE", "THEN"):
             return False  # the value before END, WHEN or ELSE is missing

@@ -61,16 +61,18 @@ _LEVELS: Final = {
 }
 # Normal forms of Unicode (UAX 15); the first is meant where none is named.
 NORMAL_FORMS: Final = ("NFC", "NFD", "NFKC", "NFKD")
-# A chain of up to this many terms stays a left-deep tree, as a plan's reader expects.
+# A chain of up to this many terms stays a left-deep tree, which is what people expect in a plan.
+# Longer chains are balanced or flattened.
 _LEFT_DEEP_TERMS: Final = 16
 
-_FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # a cache, only for syntax classes
+_FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # caches the field names of syntax classes
 
 
 class OperatorParser(PatternParser):
     """Reads operators. Their operands are read by ``ExpressionParser``."""
 
-    # The tree height that operators have added, beyond nesting, in the current expression.
+    # ``wraps`` counts the tree levels that operators have added to the current expression, and
+    # ``deepest`` is its greatest nesting depth. Their sum is an upper bound of the tree's height.
     wraps = 0
     deepest = 0
     # The token of the colon between key and value in a map comprehension.
@@ -221,7 +223,7 @@ class OperatorParser(PatternParser):
             self.fail("NULL", "'::' and a type", "NORMALIZED", "a label")
         if self.kinds[self.at + 1] in LABEL_BEGIN - RESERVED:
             self.accept_word("LABELED")
-        self.at -= 1  # ``labels`` steps over the word before the first label
+        self.at -= 1  # back up, because ``labels`` skips the token before the first label
         found = self._labelled(left)
         return Unary("NOT", found, position=left.position) if negated else found
 

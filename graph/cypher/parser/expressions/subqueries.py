@@ -138,7 +138,10 @@ def _subquery(
 
 
 def _lone_match(query: Query) -> Match | None:
-    """The MATCH that ``query`` amounts to, where only the number of its rows matters."""
+    """Return the MATCH of a subquery that is just one MATCH, with at most a RETURN of literals.
+
+    Both produce the same number of rows, which is all that EXISTS and COUNT need.
+    """
     if len(query.parts) != 1:
         return None
     clauses = query.parts[0].clauses
