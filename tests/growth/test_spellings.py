@@ -166,6 +166,7 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             ("RETURN COUNT { (:P)-[:K*2]->() } + COUNT { (:P)-[:K*3]->() }", other)
             for other in (
                 "MATCH p = (:P)-[r:K]->{2,3}() RETURN count(*)",
+                "MATCH (:P) ((x)-[r:K]->(y)){2,3} () RETURN count(*)",
                 "MATCH (a:P) RETURN sum(COUNT { (a)-[r:K*2..3]->() })",
                 "MATCH (a:P) OPTIONAL MATCH (a)-[:K*2..3]->(b) RETURN count(b)",
                 "MATCH (a:P) CALL (a) { MATCH (a)-[:K*2..3]->(b)"

@@ -38,6 +38,7 @@ __all__ = [
     "is_recursive",
     "join_with",
     "passing",
+    "repeated_elements",
 ]
 
 Items = tuple[tuple[str, s.Expression], ...]  # variables with their values
@@ -100,11 +101,14 @@ class PatternJoin(LogicalOperator):
         return s.Match(self.patterns, all_of(self.predicates), self.optional)
 
     def without_variable(self, name: str) -> PatternJoin:
-        """Make a path or a list of relationships anonymous, unless the join itself reads it."""
-        parts: list[s.PathPattern | s.RelationshipPattern] = [*self.patterns]
-        parts += [step for path in self.patterns for step in path.singles]
+        """Make a path or a repeated element anonymous, unless the join itself reads it."""
+        parts: list[s.PathPattern | s.NodePattern | s.RelationshipPattern] = [*self.patterns]
+        steps = [step for path in self.patterns for step in path.relationships]
+        parts += [part for step in steps for part in repeated_elements(step)]
         parts = [part for part in parts if part.variable == name]
         if len(parts) != 1 or name not in self.binds:
+            return self
+        if descendants(self.patterns).count(parts[0]) > 1:  # a subquery has the same element
             return self
         bare = replaced(self.patterns, {parts[0]: replace(parts[0], variable=None)})
         patterns, binds = tuple(map(unrolled, bare)), self.binds - {name}
@@ -260,6 +264,15 @@ def join_with(
 def is_recursive(path: s.PathPattern) -> bool:
     """Whether a path has a repetition, or is a search such as ``shortestPath``."""
     return bool(path.selector or path.shortest) or any(step.hops for step in path.relationships)
+
+
+def repeated_elements(
+    step: s.RelationshipPattern | s.QuantifiedPath,
+) -> list[s.NodePattern | s.RelationshipPattern]:
+    """The nodes and relationships that a step of a path repeats. Their variables are lists."""
+    if isinstance(step, s.QuantifiedPath):
+        return [*step.path.nodes, *step.path.singles]
+    return [step] if step.hops else []
 
 
 def passing(names: tuple[str, ...]) -> Items:

@@ -33,6 +33,7 @@ from rayft.graph.cypher.planner.logical.operators import (
     Selection,
     Unnest,
     computed,
+    repeated_elements,
 )
 from rayft.graph.cypher.syntax.variables import (
     Names,
@@ -96,7 +97,7 @@ class _Pruner:
         return grouping if kept == grouping.aggregates else Grouping(grouping.keys, kept)
 
     def _without_unread_paths(self, join: PatternJoin) -> PatternJoin:
-        """Drop the unread variables of paths and of lists of relationships."""
+        """Drop the unread variables of paths and of their repeated elements."""
         for path in join.patterns:
             if path.shortest or path.selector:
                 continue
@@ -104,9 +105,11 @@ class _Pruner:
                 join = join.without_variable(path.variable)
             if path.variable in join.binds:  # a path needs all of its relationships
                 continue
-            for step in path.singles:
-                if step.hops and step.variable is not None and not self._is_read(step.variable):
-                    join = join.without_variable(step.variable)
+            for step in path.relationships:
+                names = [part.variable for part in repeated_elements(step) if part.variable]
+                if not any(map(self._is_read, names)):  # only an anonymous step can be unrolled
+                    for name in names:
+                        join = join.without_variable(name)
         return join
 
     def _without_unread_columns(self, join: DependentJoin) -> DependentJoin:
