@@ -205,8 +205,10 @@ class IndexSeekOperator(_RowsOperator):
             joined = pick(chunk, rows, {members.variable: Vector(members.vector, ids)})
             return slices(joined, execution.chunk_rows)
         found = context.root.index_lookup_one(index, [value.value(context) for value in self.given])
-        if len(found) >= COUNTED_ROWS_MIN and self.estimate is not None:
-            self.estimate.count(context, 1, counts_of(context.root).index_size(index), len(found))
+        estimate = self.estimate
+        if len(found) >= COUNTED_ROWS_MIN and estimate and not estimate.is_close_to(len(found)):
+            # For a restricted user, this size takes a sample, which costs more than the lookup.
+            estimate.count(context, 1, counts_of(context.root).index_size(index), len(found))
         ids = np.array(found, dtype=np.int64)
         same = Chunk({members.variable: Vector(members.vector, ids)}, len(found))
         if chunk.length == 1 == len(found):

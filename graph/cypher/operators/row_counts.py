@@ -12,6 +12,8 @@ __all__ = ["COUNTED_ROWS_MIN", "PredicateCount", "PredicateEstimate", "predicate
 
 # Smaller chunks are not counted, so that small statements pay nothing.
 COUNTED_ROWS_MIN = 128
+# An estimate that is right within this factor needs no correction.
+_CLOSE_RATIO = 8
 
 
 @dataclass(slots=True)
@@ -30,6 +32,10 @@ class PredicateEstimate:
 
     test: Expression
     rows_per_input: float
+
+    def is_close_to(self, rows: int) -> bool:
+        """Whether about this number of rows was expected for one input row."""
+        return rows / _CLOSE_RATIO <= self.rows_per_input <= rows * _CLOSE_RATIO
 
     def count(self, context: Context, inputs: int, candidates: int, passed: int) -> None:
         counts = context.cache.setdefault(PredicateCount, {})

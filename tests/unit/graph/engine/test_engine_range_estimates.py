@@ -15,6 +15,7 @@ from rayft.graph.cypher.statements import prepared
 from rayft.graph.cypher.statements.measurements import Measurement
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.privileges import Restrictions, privileges
+from rayft.graph.restricted.estimates import _ViewEstimates
 
 TEXT = "MATCH (a:P) WHERE {} WITH a MATCH (a)-[:KNOWS*1..4]-(b:P {{age: 3}}) RETURN a.id, b.id"
 BY_ID = TEXT.format("a.id > $x")
@@ -151,6 +152,21 @@ def test_a_lookup_that_has_found_far_too_many_rows_gets_another_plan(tasks):
         starts = [start_of(graph, text, x=x) for x in (0, 0, 1, 0, 3)]
     assert starts == ["a", "b", "a", "b", "a"]
     assert planner.call_count == 2
+
+
+def test_a_well_estimated_lookup_takes_no_sample_for_a_restricted_user():
+    graph = Graph(
+        "CREATE INDEX FOR (n:Task) ON (n.state)",
+        "UNWIND range(1, 600) AS i CREATE (:Task {state: i % 3})",
+    )
+    graph.engine = Engine()
+    graph.engine.code_generation = NEVER
+    rights = Restrictions(privileges("ALL") | privileges("MATCH", labels=("Secret",), denied=True))
+    graph.limits = QueryLimits(restrictions=rights)
+    text = "MATCH (a:Task {state: 1}) RETURN id(a)"
+    first = graph.column(text)
+    with patch.object(_ViewEstimates, "index_size", side_effect=AssertionError):
+        assert graph.column(text) == first
 
 
 def test_a_filter_that_has_left_far_too_few_rows_gets_another_plan(graph):
