@@ -231,8 +231,8 @@ def _maps_equal(a: dict[str, Any], b: dict[str, Any], work: Work) -> bool | None
 
 # The results of ``compare`` for which each inequality holds.
 _INEQUALITY_RESULTS = {"<": (-1,), "<=": (-1, 0), ">": (1,), ">=": (0, 1)}
-# The operator that means the same when the operands are swapped. ``<>`` is its own mirror, too.
-MIRRORED_OPERATORS = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
+# The operator that means the same when the operands are swapped.
+MIRRORED_OPERATORS = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 def inequality_holds(operator: str, a: Any, b: Any) -> bool | None:

@@ -31,10 +31,10 @@ from rayft.graph.cypher.binder.substitution import inlined
 from rayft.graph.cypher.syntax.kinds import BOOLEAN, NUMBERS, is_list
 from rayft.graph.cypher.syntax.trees import aggregates, conjuncts, junction_operands
 from rayft.graph.cypher.syntax.variables import has_pattern, joined_by
+from rayft.graph.values.semantics import MIRRORED_OPERATORS
 
 __all__ = ["Canonicalizer"]
 
-_MIRRORED = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 _DUAL = {"AND": "OR", "OR": "AND", "=": "<>", "<>": "=", "all": "any", "any": "all"}
 # The comparisons of a count that ask whether there is a match (True), or none (False).
 _EXISTENCE = {
@@ -128,10 +128,10 @@ class Canonicalizer:
         if operator in ("+", "*"):  # strings and lists are not commutative
             may_swap = all(kind_of(side, self.types) in NUMBERS for side in (right, left))
         else:
-            may_swap = operator in _MIRRORED
+            may_swap = operator in MIRRORED_OPERATORS
         if not may_swap:
             return node
-        mirrored = _MIRRORED.get(operator, operator)
+        mirrored = MIRRORED_OPERATORS.get(operator, operator)
         written = operand_key(left, self.numbers), operator
         if written <= (operand_key(right, self.numbers), mirrored):
             return node

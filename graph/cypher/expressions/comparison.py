@@ -39,7 +39,7 @@ from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
 from rayft.graph.values.nested.list_operations import COPIED_ELEMENTS_MAX, typed_lists
 from rayft.graph.values.nested.structs import StructVector
 from rayft.graph.values.references import Work, boxed
-from rayft.graph.values.semantics import UNORDERED, compare, equals
+from rayft.graph.values.semantics import MIRRORED_OPERATORS, UNORDERED, compare, equals
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.text_vector import TextVector
@@ -112,7 +112,6 @@ SCALAR_COMPARISONS: dict[str, Callable[..., bool | None]] = {
 }
 # For two values of one of these types, each comparison gives what Python's operator gives.
 COMPARED_AS_IN_PYTHON = frozenset((int, float, str))
-_MIRRORED = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 _IDENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 
 
@@ -134,7 +133,7 @@ class CompareNode(BinaryNode):
         if is_coded(left) and self.right.constant:
             return self._of_texts(operator, left, right, context)
         if is_coded(right) and self.left.constant:
-            return self._of_texts(_MIRRORED[operator], right, left, context)
+            return self._of_texts(MIRRORED_OPERATORS[operator], right, left, context)
         return compare_vectors(operator, left, right, chunk.length, context)
 
     def _of_texts(

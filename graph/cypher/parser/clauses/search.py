@@ -305,7 +305,7 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
         key, operator, value = _key(variable, where.operand), "=", Literal(False)
     elif isinstance(where, IsNull):
         key, operator = _key(variable, where.operand), "IS NOT NULL" if where.negated else "IS NULL"
-    elif isinstance(where, Binary) and where.operator in (*MIRRORED_OPERATORS, "IN"):
+    elif isinstance(where, Binary) and where.operator in ("=", "<", "<=", ">", ">=", "IN"):
         key, operator, value = _key(variable, where.left), where.operator, where.right
         if key is None and operator != "IN":
             key, value = _key(variable, where.right), where.left

@@ -18,6 +18,7 @@ from rayft.graph.cypher.algebra.types import COMPARISONS, NODE
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.storage.base.nested_values import is_path, joined_path, path_keys
+from rayft.graph.values.semantics import MIRRORED_OPERATORS
 
 __all__ = [
     "Compared",
@@ -29,9 +30,6 @@ __all__ = [
     "property_of",
     "readings",
 ]
-
-
-_MIRRORED = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 class Compared(NamedTuple):
@@ -109,8 +107,8 @@ def readings(test: s.Expression) -> Iterator[tuple[s.Expression, str, s.Expressi
     """Yield a comparison as it is written, and mirrored if its operator allows that."""
     if isinstance(test, s.Binary) and test.operator in COMPARISONS:
         yield test.left, test.operator, test.right
-        if test.operator in _MIRRORED:
-            yield test.right, _MIRRORED[test.operator], test.left
+        if test.operator in MIRRORED_OPERATORS:
+            yield test.right, MIRRORED_OPERATORS[test.operator], test.left
 
 
 def equal_sides(test: s.Expression) -> list[tuple[s.Expression, s.Expression]]:
