@@ -66,7 +66,7 @@ STOP_WORDS: Final = frozenset(
         "with",
     )
 )
-# Texts are cut to this many terms: one node must not fill the index.
+# A text is truncated to this many terms, so that one node cannot fill the index.
 TERMS_MAX: Final = 1_000_000
 
 _ASCII_WORDS = re.compile(
@@ -158,9 +158,9 @@ def _stemmed(language: str, algorithm: str, stop_words: frozenset[str]) -> Split
 
 @dataclass(frozen=True)
 class Analyzer:
-    """A full-text analyzer. ``make`` returns its tokenizer, which keeps the ``stop_words``.
+    """A full-text analyzer. ``make`` returns its tokenizer; ``stop_words`` are removed later.
 
-    ``normalize`` is applied to wildcard, fuzzy and regular terms of a query, and to its ranges.
+    ``normalize`` is applied to a query's wildcard, fuzzy and regex terms, and to its range bounds.
     """
 
     name: str

@@ -40,7 +40,7 @@ Codes = npt.NDArray[np.uint64]
 # A code has two bits per dimension, clamped to these limits, but at least one per dimension.
 _BITS_MIN: Final = 256
 _DOUBLED_BITS_MAX: Final = 768
-# One round would leave a pattern in vectors that are mostly zeros.
+# A single round of rotation would not randomize sparse vectors well enough.
 _ROTATION_ROUNDS: Final = 2
 # Temporary arrays of this size stay in the processor's cache.
 _BATCH_BYTES: Final = 384 * 1024
@@ -56,14 +56,17 @@ def code_words(dimensions: int) -> int:
 
 @cache
 def _rotation_signs(bits: int) -> Floats:
-    """Stored codes depend on these signs, so they come from a hash and not from NumPy's RNG."""
+    """Return the pseudo-random sign flips for each round of the rotation.
+
+    Stored codes depend on them, so they come from a hash and not from NumPy's RNG.
+    """
     stream = hashlib.shake_128(b"rayft vector rotation").digest(_ROTATION_ROUNDS * bits)
     signs = np.where(np.frombuffer(stream, np.uint8) & 1, 1, -1)
     return signs.astype(np.float32).reshape(_ROTATION_ROUNDS, bits)
 
 
 def rotated_directions(vectors: Floats) -> tuple[Floats, Floats]:
-    """Return the rows of a matrix rotated and scaled to length 1, and the lengths that they had.
+    """Normalise and rotate each row of a matrix. Also return the rows' original norms.
 
     Each round flips some signs and applies a Fourier transform. Both steps preserve angles.
     """
@@ -108,7 +111,7 @@ def _cosine_by_differing_bits(bits: int, margin: float) -> Floats:
 
 
 def coarse_cosines(codes: Codes, query_code: Codes, margin: float) -> Floats:
-    """Upper bounds of the cosines between coded vectors and a query, by the query's code."""
+    """Return upper bounds of the cosines to a query, from the Hamming distances of the codes."""
     step, differing = 1 + _BATCH_BYTES // (1 + codes[0].nbytes), np.zeros(codes.shape[1], np.uint16)
     for start in range(0, len(codes), step):
         words = codes[start : start + step] ^ query_code[start : start + step, np.newaxis]
@@ -117,7 +120,7 @@ def coarse_cosines(codes: Codes, query_code: Codes, margin: float) -> Floats:
 
 
 def _signed_sums(codes: Codes, directions: Floats, owners: npt.NDArray[np.int64]) -> Floats:
-    """Multiply the signs of each code with the row of ``directions`` that ``owners`` names."""
+    """Return the dot product of each code's signs with its row ``directions[owners[i]]``."""
     rows = np.ascontiguousarray(codes.T).view(np.uint8)
     sums, step = np.empty(len(rows), np.float32), _BATCH_BYTES // directions[0].nbytes
     for start in range(0, len(rows), step):

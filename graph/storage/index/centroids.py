@@ -25,7 +25,8 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Centroids", "ReadVectors", "estimate_population", "train_centroids"]
 
-# Returns those of some ascending ids that have a vector of the right length, and these vectors.
+# Takes ascending ids, and returns the ids that have a vector of the right dimension, with their
+# vectors.
 ReadVectors = Callable[[IntArray], tuple[IntArray, Floats]]
 
 # These limit the size of the page, and the time for which training holds up a write.
@@ -33,9 +34,11 @@ _LISTS_MAX: Final = 1_024
 _NUMBERS_MAX: Final = 2**20
 _SAMPLES_PER_LIST: Final = 64
 _BATCH_ROWS: Final = 1_024
-# The weight that earlier batches keep at each step. They were assigned to worse centroids.
+# The factor that discounts earlier batches at each k-means step, since they were assigned to less
+# accurate centroids.
 _DECAY: Final = 0.95
-# New segments get new centroids after this growth of the index, or this change of the sample.
+# Centroids are retrained for new segments once the index has grown by the factor ``_GROWTH_MAX``,
+# or the fraction ``_CHANGED_SHARE_MAX`` of the training sample has changed.
 _GROWTH_MAX: Final = 3
 _CHANGED_SHARE_MAX: Final = 0.4
 _SPOT_CHECKS: Final = 128
@@ -134,7 +137,7 @@ def train_centroids(read: ReadVectors, members: IntArray, population: int) -> Ce
 
 
 def _directions(vectors: Floats) -> Floats:
-    """Scale vectors to length 1. A vector without a direction becomes zeros."""
+    """Scale vectors to unit norm. A vector that cannot be normalised becomes all zeros."""
     directions = unit_vectors(vectors)
     directions[~np.isfinite(directions).all(axis=1)] = 0
     return directions

@@ -29,11 +29,11 @@ _waiting = threading.BoundedSemaphore(_WAITING_MAX)
 
 
 class Index:
-    """The base class of indexes. One of this class itself has no entries."""
+    """The base class of indexes. A direct instance is only a description, without entries."""
 
     partial = False  # whether an entity without the first property may have an entry
-    ordered = False  # whether it is a range index, whose entries are in the root
-    segmented = False  # whether it is a search index, whose entries are there, too
+    ordered = False  # whether it is a range index, with entries in ``Root.ranges``
+    segmented = False  # whether it is a search index, with entries in ``Root.searches``
 
     __slots__ = (
         "__weakref__",
@@ -55,7 +55,7 @@ class Index:
         self.size = 0  # the number of entities that a search index has been filled with
         self.filled = threading.Event()  # set once the initial population is complete
         self.filled.set()
-        self.expected = 0  # an upper bound of the number of entries at that point
+        self.expected = 0  # an upper bound of the entries that the initial population will add
         self.failure: BaseException | None = None  # why it could not be filled
         self.lacks_memory = False  # whether filling is paused for lack of memory
         self.is_stored = False  # whether the initial contents have been written to blocks
@@ -74,7 +74,7 @@ class Index:
 
     @property
     def built(self) -> float:
-        """The percentage of its entries with which the index has been filled."""
+        """The progress of the initial population, in percent."""
         if self.filled.is_set():
             return 100.0
         return min(100.0 * self.size / max(self.expected, 1), 99.0)

@@ -26,10 +26,11 @@ __all__ = ["Box", "PointIndex", "box_around", "find_points"]
 
 # A term has the coordinate system, the first coordinate in a form that sorts, and the two others.
 _TERM = struct.Struct(">BQdd")
-_IN_PAGE = np.dtype([("before", "V10"), ("others", ">f8", 2)])  # with the separator
+# A term as a page stores it, including the separator byte before it.
+_IN_PAGE = np.dtype([("before", "V10"), ("others", ">f8", 2)])
 _FLOAT = struct.Struct(">d")
 _SORTED_BYTES = 9
-# A little less than the radius that distances are reckoned with, so that boxes are a little large.
+# Slightly less than the radius used for distances, so that bounding boxes err on the large side.
 _EARTH_RADIUS_M = 6_378_000.0
 
 # The least and the greatest value of each coordinate; west may be greater than east on the globe.
@@ -46,7 +47,7 @@ class PointIndex(SearchIndex):
 
 
 def _term(system: Point, x: float, y: float = 0.0, z: float = 0.0) -> bytes:
-    bits = int.from_bytes(_FLOAT.pack(x + 0.0))  # the sum has no negative zero
+    bits = int.from_bytes(_FLOAT.pack(x + 0.0))  # adding 0.0 turns -0.0 into 0.0
     bits ^= 2**64 - 1 if bits >> 63 else 2**63
     return _TERM.pack(2 * len(system) + isinstance(system, WGS84Point), bits, y + 0.0, z + 0.0)
 
@@ -76,7 +77,7 @@ def box_around(centre: Point, distance: float) -> Box:
     angle = distance / _EARTH_RADIUS_M + 1e-9
     longitude, latitude = centre[0], math.radians(centre[1])
     if len(centre) > 2 or abs(latitude) + angle >= math.pi / 2:
-        # Heights change the radius; and around a pole lie all longitudes.
+        # Use an unbounded box: heights change the radius, and all longitudes meet at a pole.
         return [-value for value in everywhere], everywhere
     width = math.degrees(math.asin(min(1.0, math.sin(angle) / math.cos(latitude)))) + 1e-7
     low = [longitude - width, math.degrees(latitude - angle) - 1e-7]

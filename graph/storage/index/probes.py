@@ -1,8 +1,8 @@
 """Probes: many keys that are looked up in a range index at once.
 
 They are sorted first. Each run, and each segment of a stored run, then gets only the slice that
-lies between its first and last entry, and the searches follow each other through the processor's
-cache. So the cost of a lookup depends on its keys, not on the size of the index.
+lies between its first and last entry, and consecutive searches touch nearby memory, which suits the
+CPU cache. So the cost of a lookup depends on its keys, not on the size of the index.
 """
 
 from __future__ import annotations
@@ -36,10 +36,10 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
 class Probes(NamedTuple):
-    """Ascending keys of one width class, padded to the width of their entries.
+    """Sorted lookup keys of similar length, padded to the width of index entries.
 
-    ``ends`` has ``key + END`` for each, and ``rows`` its place among the keys that were given.
-    ``bits`` has the eight bytes after each key's tag, if all keys are of plain numbers.
+    ``ends`` has ``key + END`` for each key, and ``rows`` the key's position in the input. If all
+    keys are numbers from 0 to below 2^53, ``bits`` has their float64 bit patterns.
     """
 
     rows: IntArray
@@ -52,7 +52,7 @@ class Probes(NamedTuple):
         return Probes(self.rows[places], self.keys[places], self.ends[places], bits)
 
     def found_in(self, run: IndexRun, live: Liveness | None) -> Iterator[tuple[IntArray, IntArray]]:
-        """Yield the live ids that have each key, as arrays of the keys' places and of ids."""
+        """Yield the live matches in ``run``, as parallel arrays of key positions and entity ids."""
         lasts = run.segment_lasts()
         # A key may continue in the next segment, or lie in the gap before it.
         stops = _counts(self.keys, lasts)
@@ -67,7 +67,7 @@ class Probes(NamedTuple):
                 yield places + start, segment.owners[positions]
 
     def _positions_in(self, run: IndexRun) -> tuple[IntArray, IntArray]:
-        """The place of a key and the position of an entry, for each entry that has a key.
+        """Return all matches in ``run``, as parallel arrays of key and entry positions.
 
         No key may be above the run's last entry.
         """
@@ -84,7 +84,7 @@ class Probes(NamedTuple):
         entries = run.entries
         firsts = places_of(entries, self.keys)
         found = entries.take(firsts, mode="clip")
-        # A key that was cut to this run's width may be placed before an entry that is less.
+        # Check both bounds: a key truncated to this run's width may land on a smaller entry.
         places = np.flatnonzero((found < self.ends) & (found >= self.keys))
         firsts, ends = firsts[places], self.ends[places]
         if not (entries.take(firsts + 1, mode="clip") < ends).any():
@@ -97,7 +97,8 @@ def _counts(keys: ByteArray, bounds: Sequence[bytes]) -> list[int]:
     """For each of some bounds, how many of the ascending ``keys`` are not above it."""
     if len(bounds) < 2:
         return [bisect_right(keys, bound) for bound in bounds]
-    # A key has room for an id, so it differs from an entry before the array's width ends.
+    # Truncating the bounds to the keys' width is safe. That width includes room for an id, so a key
+    # differs from any entry within it.
     return list(keys.searchsorted(np.array(bounds, keys.dtype), "right").tolist())
 
 
@@ -107,7 +108,7 @@ def _has_plain_numbers(run: IndexRun) -> bool:
 
 
 def _bits_of(run: IndexRun, start: int, stop: int) -> npt.NDArray[np.uint64]:
-    """The floats in some entries of a run of plain numbers, as integers that compare alike."""
+    """Return the float64 bits of a slice of numeric keys, as integers with the same order."""
     return np.ndarray(run.size, ">u8", run.entries, 1, (run.width,))[start:stop].astype(np.uint64)
 
 
@@ -146,7 +147,7 @@ def _equal_integers(
 
 
 def probes_of(keys: Sequence[bytes | None]) -> Iterator[Probes]:
-    """The probes of each width class among some keys, of which None finds nothing."""
+    """Yield one ``Probes`` for each width class among ``keys``. None keys are skipped."""
     filled = list(filter(None, keys))
     rows = None if len(filled) == len(keys) else np.flatnonzero(list(map(bool, keys)))
     for _, places, array in by_width_class(filled, ID_BYTES) if filled else ():

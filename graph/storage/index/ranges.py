@@ -34,7 +34,7 @@ __all__ = ["PathIndex", "RangeIndex", "RangeShape", "complete", "complete_keys"]
 
 # ``<`` holds between no two values of these types, and ``<=`` only between equal ones.
 _ONLY_EQUAL = (semantics.POINT, semantics.DURATION, semantics.IDENTIFIER)
-# Bounds with no key between them, which widen no span.
+# The bounds of an empty range. They are inverted, so they do not widen a union of ranges.
 _NOTHING = END, b""
 _NULL = sort_key(None)
 # The estimate of distinct keys is renewed when this share of the entries has changed.
@@ -66,7 +66,7 @@ class RangeIndex(Index):
 
     def __init__(self, info: IndexInfo) -> None:
         super().__init__(info)
-        self._estimate = (0, 0.0)  # after how many changes it was made, and the distinct keys
+        self._estimate = (0, 0.0)  # (``entries.changes`` at the time, estimated distinct keys)
 
     def key(self, values: Sequence[Any]) -> bytes | None:
         if (first := values[0]) is None:
@@ -96,7 +96,7 @@ class RangeIndex(Index):
     def distinct_keys(self, entries: SortedEntries) -> int:
         """An estimate of the number of different keys in a root's entries of this index."""
         if self.info.constraint is not None and len(self.info.properties) == 1:
-            return entries.size  # a sample would read every segment
+            return entries.size  # the keys are unique, and sampling would read every segment
         changes, distinct = self._estimate
         changed = abs(entries.changes - changes)
         if changed >= (_CHANGED_SHARE * entries.size if entries.size >= 64 else 1):
@@ -106,7 +106,7 @@ class RangeIndex(Index):
 
 
 class PathIndex(RangeIndex):
-    """A range index on parts of properties. It is given the whole values of its ``top_keys``."""
+    """A range index on paths like ``address.city``. Its methods take the top-level values."""
 
     __slots__ = ()
 
@@ -119,7 +119,7 @@ class PathIndex(RangeIndex):
 
 @dataclass(frozen=True, slots=True)
 class RangeShape:
-    """The form of a range in an index. Its values are passed apart, in the fields' order.
+    """The shape of an index range. Its values are passed separately, in the order of the fields.
 
     Attributes:
         equal: the number of leading properties that must equal a value.
@@ -145,7 +145,7 @@ class RangeShape:
     def bounds(self, values: Sequence[Any]) -> tuple[bytes, bytes]:
         """Compute the range's inclusive lower and exclusive upper key from its Cypher values.
 
-        For a bound that is a list or a map, the range holds all of that type.
+        If a bound is a list or a map, the range includes all values of that type.
         """
         rest = iter(values)
         low, high = self._own_bounds(rest)

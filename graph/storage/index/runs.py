@@ -50,18 +50,19 @@ ID_BYTES = 8
 _pack_id = struct.Struct(">Q").pack
 _BLOCK_BITS = 4
 _BLOCK_ENTRIES = 1 << _BLOCK_BITS
-# Entries of up to 2 ** this many bytes share runs; above, each doubling of the length is a class.
+# All entries of up to ``2 ** _NARROW_BITS`` bytes form one width class, and can share a run. Above
+# that size, each doubling of the length is another class.
 _NARROW_BITS = 6
-# A removal copies one page of marks and the list of all pages.
+# A ``Liveness`` page has ``2 ** _PAGE_BITS`` marks. A removal copies one page and the page list.
 _PAGE_BITS = 12
-# Looking up one mark costs as much as copying this many.
+# The number of liveness marks that can be copied in the time of looking up one.
 _MARK_COST = 2_048
 # The batch size, in entries, for comparing adjacent entries to find duplicate keys.
 _COMPARED_ENTRIES = 65_536
 
 
 def entry_of(key: bytes, owner: int) -> bytes:
-    """The entry for a key and an id. The id is made odd, so that no entry ends with a zero."""
+    """Append an id to a key. It is stored as ``2 * id + 1``, so no entry ends in a zero byte."""
     return key + _pack_id(2 * owner + 1)
 
 
@@ -167,7 +168,7 @@ class Liveness:
             stop = base
 
     def part(self, start: int, stop: int) -> Liveness:
-        """The marks from ``start``, which begins a page, to the end of the page of ``stop``."""
+        """Return the marks from the page boundary ``start`` through the page with ``stop``."""
         first, last = start >> _PAGE_BITS, (stop >> _PAGE_BITS) + 1
         return Liveness(self.pages[first:last], self.occupied[first:last], stop - start)
 
@@ -233,7 +234,7 @@ class IndexRun:
         self.entries = entries
         self.owners = owners
         self.stored: Any = None
-        self.sequence_start: int | None = None  # kept by ``probes.py``
+        self.sequence_start: int | None = None  # a cache for ``probes.py``
         self.size = len(entries)
         self.width = entries.dtype.itemsize
         self.width_class = width_class(self.width)
@@ -340,7 +341,7 @@ class IndexRun:
         return (self.last,)
 
     def segment(self, number: int, live: Liveness | None) -> tuple[IndexRun, Liveness | None]:
-        """A segment as a run of its own, with its part of the marks."""
+        """Return a segment as a run of its own, with the matching slice of ``live``."""
         return self, live
 
     def repeated_keys(self) -> Iterator[bytes]:
@@ -356,7 +357,7 @@ class IndexRun:
 
     def merged(self, live: Liveness | None, other: IndexRun) -> IndexRun:
         """Merge this run's live entries and all of ``other`` into a new run."""
-        if other.first > self.last:  # as in a load by serial numbers: one copy is enough
+        if other.first > self.last:  # no overlap, as with serial keys, so just concatenate
             segments = (self.segment(number, live) for number in range(len(self.segment_lasts())))
             parts = [run.between(0, run.size, marks) for run, marks in (*segments, (other, None))]
             return IndexRun(*map(np.concatenate, zip(*parts, strict=True)))
@@ -394,11 +395,12 @@ def places_of(entries: ByteArray, probes: ByteArray) -> IntArray:
 
 
 def sorted_order(items: ByteArray) -> IntArray | None:
-    """The order in which ``items`` ascend; None if they do so already."""
+    """Return the permutation that sorts ``items``, or None if they are sorted already."""
     if (items[1:] >= items[:-1]).all():
         return None
     order = _rough_order(items)
-    exact: IntArray = order[np.argsort(items[order], kind="stable")]  # fast on sorted stretches
+    # A stable sort is fast on nearly sorted input.
+    exact: IntArray = order[np.argsort(items[order], kind="stable")]
     return exact
 
 
@@ -413,7 +415,7 @@ def _rough_order(items: ByteArray) -> IntArray:
 
 
 def sorted_runs(keys: Sequence[bytes], owners: IntArray) -> Iterator[IndexRun]:
-    """A run for each width class among the entries of some keys, which may be in any order."""
+    """Sort unordered keys and their ids into index runs, one for each width class."""
     for _, rows, array in by_width_class(keys, ID_BYTES):
         ids = owners[rows]
         _append(array, (2 * ids + 1).astype(">u8").view(np.uint8).reshape(-1, ID_BYTES))

@@ -8,8 +8,9 @@ verifies nothing, and its scores depend on the root's contents alone.
 that finds many pending changes reads their keys from the root, makes a segment of them, and marks
 their older documents as dead. The same step replaces a damaged segment.
 
-*Filling.* A thread makes the segments of a new index on a large graph (``Filling``). Roots that are
-written meanwhile have parts for their changes alone, and take over the thread's when it has ended.
+*Filling.* A thread makes the segments of a new index on a large graph (``Filling``). A root that is
+written meanwhile indexes only its own changes, and adds the thread's segments once the thread has
+finished.
 
 Threads: roots that share a ``SearchEntries`` have the same keys, so any may refresh it for all.
 """
@@ -57,8 +58,9 @@ _PENDING_BYTES_MAX: Final = 32 * 1024
 _SEGMENT_BYTES_MAX = 4 * 2**20
 # A segment below this size is merged with any later one.
 _SEGMENT_BYTES_MIN = 4_096
-# Up to this number of the newest segments stay unmerged while all but their first total less than
-# ``_SEGMENT_BYTES_MIN``. Any merge costs more than a small search.
+# Up to this many of the newest segments are left unmerged, as long as they total less than
+# ``_SEGMENT_BYTES_MIN`` without the oldest of them. Even a tiny merge costs more than a small
+# search.
 _UNMERGED_MAX: Final = 6
 # A merge up to this size takes a millisecond or two.
 _BRIEF_MERGE_BYTES_MAX: Final = 64 * 1024
@@ -71,9 +73,10 @@ _NO_IDS: Final[IntArray] = np.empty(0, np.int64)
 
 
 class LiveSegment(NamedTuple):
-    """A segment with ``size`` live documents. ``live`` is None if all are.
+    """A segment with ``size`` live documents. ``live`` is their mask, or None if all are live.
 
-    ``sums`` has two numbers for each property: the live documents with a term, and all their terms.
+    ``sums`` has two numbers for each property: how many live documents have a term in it, and their
+    total number of terms.
     """
 
     segment: Segment
@@ -91,14 +94,14 @@ class LiveSegment(NamedTuple):
         return self.segment.size_bytes * self.size // self.segment.size
 
     def ids(self, places: IntArray | None = None) -> IntArray:
-        """The ids of the live documents among ``places``, or among all."""
+        """Return the ids of the live documents at the positions ``places`` (None: all)."""
         ids, live = self.segment.documents()[0], self.live
         if places is None:
             return ids if live is None else ids[live]
         return ids[places if live is None else places[live[places]]]
 
     def places(self, ids: IntArray) -> IntArray:
-        """The places of the live documents of some ascending ids."""
+        """Return the positions in the segment of those ascending ``ids`` that are live in it."""
         segment = self.segment
         if not len(ids) or ids.item(0) > segment.last or ids.item(-1) < segment.first:
             return _NO_IDS
@@ -113,7 +116,7 @@ class LiveSegment(NamedTuple):
         return kept
 
     def without(self, ids: IntArray) -> LiveSegment:
-        """The part in which the documents of some ascending ids are dead."""
+        """Return a copy in which the documents of the ascending ``ids`` are marked as dead."""
         segment, places = self.segment, self.places(ids)
         if not len(places):
             return self
@@ -141,9 +144,9 @@ class SearchIndex(Index):
     __slots__ = ()
 
     segmented = True
-    # Stored segments are of use only to an index that makes the same terms.
+    # The version of the term encoding. Stored segments are usable only if their version matches.
     terms_version: ClassVar[bytes] = b"1"
-    batch_rows: ClassVar[int] = 1_024  # the entities that ``enter`` takes at one time
+    batch_rows: ClassVar[int] = 1_024  # the number of entities per call of ``enter``
     has_keys: ClassVar[bool] = True  # whether a write can measure its entries by ``key_bytes``
 
     def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
@@ -155,11 +158,13 @@ class SearchIndex(Index):
     def balanced(
         self, root: Contents, parts: Iterable[LiveSegment], before_long_step: Callable[[], None]
     ) -> Parts:
-        """Return the parts of ``root`` after a bounded amount of the merging that is due."""
+        """Perform a bounded amount of the due segment merges, and return the resulting parts."""
         return _balanced(parts, before_long_step)
 
     def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
-        """Return a test for the parts of ``root`` that an erasure must rewrite."""
+        """Return a predicate for the parts with traces of deleted data, which an erasure
+        rewrites.
+        """
         return lambda part: part.live is not None
 
     def rewritten(
@@ -209,7 +214,7 @@ class Contents(StoredReads, Protocol):
 
 
 class Filling:
-    """Makes the parts of distinct entities, given in batches. Other threads may read ``parts``.
+    """Builds segments from batches of distinct entities. Other threads may read ``parts``.
 
     ``others`` are the parts that the index has already.
     """
@@ -259,7 +264,11 @@ class Filling:
 
 
 class Tree(NamedTuple):
-    """Refreshed entries. With a ``filling``, the parts have only the entities in ``changed``."""
+    """The segments of a search index as of a refresh.
+
+    While the background build ``filling`` is pending, ``parts`` covers only the entities written
+    since it began, which ``changed`` lists.
+    """
 
     parts: Parts = ()
     filling: Filling | None = None
@@ -270,16 +279,18 @@ class Tree(NamedTuple):
 
 
 class SearchEntries:
-    """A tree, or earlier entries with the ids that have changed since."""
+    """A root's state of a search index: a ``Tree``, or an earlier state plus the changed ids."""
 
     __slots__ = ("_pending", "_pending_bytes", "_state")
 
     def __init__(self, state: Tree | tuple[SearchEntries, int | IntArray]) -> None:
         self._state = state
-        self._pending = self._pending_bytes = 0  # too high if earlier entries have been refreshed
+        # The count and size of the unindexed changes. They are overestimates if an earlier state
+        # has been refreshed in the meantime.
+        self._pending = self._pending_bytes = 0
 
     def with_changes(self, ids: int | IntArray, key_bytes: int = 0) -> SearchEntries:
-        """The entries of a root in which these entities may have other keys, or none."""
+        """Return a new state that records ``ids`` as changed or deleted, for the next refresh."""
         later = SearchEntries((self, ids))
         later._pending = self._pending + (len(ids) if isinstance(ids, np.ndarray) else 1)
         later._pending_bytes = self._pending_bytes + key_bytes
@@ -308,7 +319,9 @@ class SearchEntries:
     def refreshed(
         self, root: Contents, index: Index, before_long_step: Callable[[], None] = lambda: None
     ) -> Tree:
-        """The tree of ``root``, which has these entries. Raises ``CorruptionError``.
+        """Index the pending changes from ``root``, and return the up-to-date tree.
+
+        These entries must belong to ``root``. Raises ``CorruptionError``.
 
         ``before_long_step`` is called before a repair or a large merge, and may raise.
         """
@@ -317,7 +330,7 @@ class SearchEntries:
         if changes or tree.filling or any(part.segment.is_damaged for part in tree.parts):
             ids, found = joined_ids(map(np.atleast_1d, changes)), None
             while found is None:
-                with suppress(DamagedSegmentError):  # the next round does without that segment
+                with suppress(DamagedSegmentError):  # the retry rebuilds the damaged segment
                     found = _refreshed(tree, ids, root, index, before_long_step)
             self._state = tree = found
             self._pending = self._pending_bytes = 0
@@ -393,5 +406,5 @@ def _groups(parts: Iterable[LiveSegment]) -> list[list[LiveSegment]]:
 
 
 def _merged_part(parts: Sequence[LiveSegment]) -> LiveSegment:
-    """One part with the live documents of some, and no others. Raises ``DamagedSegmentError``."""
+    """Merge the live documents of ``parts`` into one part. Raises ``DamagedSegmentError``."""
     return LiveSegment.of(merged([(part.segment, part.live) for part in parts]))

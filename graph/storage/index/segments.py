@@ -10,8 +10,8 @@ A segment consists of *pages*, which lie in memory as they do in blocks::
     documents   i64 ids; for each property, i32 number of terms of each document
     terms       u32 count; where terms begin; where their postings begin; hashes; postings; terms
 
-A dictionary has a *fence* before each of its pages, so a lookup reads one page. The hashes of a
-page are sorted, and each has the number of its term in its low bits.
+A dictionary has a *fence* (a lower bound of the terms) for each of its pages, so a lookup reads one
+page. The hashes of a page are sorted, and each has the number of its term in its low bits.
 """
 
 from __future__ import annotations
@@ -52,10 +52,10 @@ FREQUENCY_MAX: Final = (1 << FREQUENCY_BITS) - 1
 SEPARATOR: Final = b"\xff"
 # A page is verified as a whole at its first use. The postings of one term are never divided.
 _PAGE_BYTES = 128 * 1024
-# A term takes 17 bytes of a page at least, so its number fits into these bits.
+# The bits for a term's number within its page. 13 suffice, since a term takes at least 17 bytes.
 _NUMBER_MASK: Final = 2**13 - 1
-_ANALYZED_ROWS: Final = 128  # documents whose terms are in memory as objects at one time
-_TERM_SHIFT: Final = 32  # while postings are sorted, they have the number of their term above this
+_ANALYZED_ROWS: Final = 128  # the number of documents that are tokenized at a time
+_TERM_SHIFT: Final = 32  # for sorting, a posting carries its term's number from this bit up
 
 T = TypeVar("T")
 Packed = npt.NDArray[np.uint32]
@@ -67,7 +67,7 @@ class DamagedSegmentError(CorruptionError):
 
 
 class SegmentPage:
-    """Bytes that are ``held`` in the heap until their block has a place."""
+    """A page of a segment. Its bytes are ``held`` in memory until its block can be read."""
 
     __slots__ = ("__weakref__", "block", "held")
 
@@ -77,7 +77,7 @@ class SegmentPage:
 
 
 class _UnwrittenBlock:
-    """Stands for the block of a page that has none yet."""
+    """An in-memory substitute for the block of a page that has not been stored yet."""
 
     __slots__ = ("data", "parsed")
 
@@ -97,7 +97,8 @@ class TermPage:
     def __init__(self, data: memoryview) -> None:
         self.count = size = int(np.frombuffer(data, np.uint32, 1)[0])
         bounds = np.frombuffer(data, np.uint32, 3 * size + 2, 4)
-        self.begins = bounds[: size + 1].data  # of the separator before each term, and the last one
+        # The offset in ``text`` of the separator before each term, and of the final separator.
+        self.begins = bounds[: size + 1].data
         self.starts = bounds[size + 1 : 2 * size + 2]
         self.hashes = bounds[2 * size + 2 :].data
         self.postings: Packed = np.frombuffer(
@@ -128,7 +129,10 @@ class TermPage:
         return found if len(found) == stop - start else [*map(self.term, range(start, stop))]
 
     def containing(self, part: bytes) -> Iterator[int]:
-        """Yield the numbers of the terms that have ``part``, which may end with the separator."""
+        """Yield the numbers of the terms that contain ``part``.
+
+        End ``part`` with the separator to match only suffixes.
+        """
         text, begins = self.text.tobytes(), self.begins
         place = text.find(part)
         while place >= 0:
@@ -137,7 +141,7 @@ class TermPage:
             place = text.find(part, begins[following])
 
     def places(self, numbers: Sequence[int] | IntArray) -> IntArray:
-        """The places of the documents that have some terms, once for each term."""
+        """Return the document positions in the postings of the terms ``numbers``, with repeats."""
         chosen = np.asarray(numbers, dtype=np.int64)
         starts = self.starts[chosen].astype(np.int64)
         rows = spans(starts, self.starts[chosen + 1] - starts)
@@ -145,7 +149,10 @@ class TermPage:
 
 
 class TermDictionary(NamedTuple):
-    """The terms of one property. No term of a page is less than its fence; the first is empty."""
+    """The sorted terms of one property, in pages.
+
+    ``fences[i]`` is a lower bound of the terms in ``pages[i]``. The first fence is empty.
+    """
 
     term_count: int
     fences: list[bytes]
@@ -171,7 +178,7 @@ class Segment:
         return [self.head, *[page for each in self.dictionaries for page in each.pages]]
 
     def damaged(self, cause: Exception) -> DamagedSegmentError:
-        """Mark the segment, and return the error to raise."""
+        """Mark the segment as damaged, and return the error to raise."""
         self.is_damaged = True
         return DamagedSegmentError(f"a segment of an index cannot be read: {cause}")
 
@@ -205,7 +212,7 @@ class Segment:
     def between(
         self, field: int, low: bytes = b"", high: bytes = SEPARATOR
     ) -> Iterator[tuple[TermPage, int, int]]:
-        """Yield the terms from ``low`` to below ``high``, as pages with ranges of their numbers."""
+        """Yield (page, start, stop) for the terms from ``low`` up to, but excluding, ``high``."""
         _, fences, pages = self.dictionaries[field]
         for each in pages[bisect_right(fences, low) - 1 : bisect_left(fences, high)]:
             page = self._view(each, TermPage)
@@ -218,7 +225,7 @@ class Segment:
 def built(
     ids: IntArray, fields: Iterable[Iterable[Sequence[T]]], encode: Callable[[T], bytes]
 ) -> Segment:
-    """Make a segment of ascending ids, from the terms that each has in each property."""
+    """Build a segment for ascending ``ids``. ``fields`` has the terms by property and document."""
     lengths, dictionaries = [], []
     for documents in map(iter, fields):
         known = defaultdict[T, int](count().__next__)
@@ -247,7 +254,7 @@ def built_of_keys(ids: IntArray, keys: Sequence[bytes]) -> Segment:
 
 
 def merged(sources: Sequence[tuple[Segment, BoolArray | None]]) -> Segment:
-    """Make one segment of the marked documents of several. It has no trace of the others."""
+    """Merge the live documents of several segments, leaving no trace of the dead ones."""
     all_ids, all_lengths = zip(*[segment.documents() for segment, _ in sources], strict=True)
     ids = np.concatenate(all_ids)
     marks = [np.ones(segment.size, np.bool_) if live is None else live for segment, live in sources]
@@ -261,7 +268,10 @@ def merged(sources: Sequence[tuple[Segment, BoolArray | None]]) -> Segment:
 
 
 def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) -> TermDictionary:
-    """``places`` has the new place of each document of all segments, or -1."""
+    """Merge the dictionaries of one property.
+
+    ``places`` maps the documents of all ``segments`` to their new positions, or to -1 if dead.
+    """
     known = defaultdict[bytes, int](count().__next__)
     pieces, first = [], 0
     for segment in segments:
@@ -278,7 +288,7 @@ def _merged_dictionary(segments: list[Segment], field: int, places: IntArray) ->
         keys.append(found[found >= 0])
     postings = np.sort(np.concatenate(keys), kind="stable")
     starts = _bounds(postings >> _TERM_SHIFT)
-    if len(starts) <= len(terms):  # only dead documents had the others
+    if len(starts) <= len(terms):  # drop the terms that only dead documents had
         terms = [*map(terms.__getitem__, (postings[starts[:-1]] >> _TERM_SHIFT).tolist())]
     return _dictionary(terms, starts, postings)
 
@@ -300,7 +310,7 @@ def _bounds(values: npt.NDArray[Any]) -> IntArray:
 
 
 def _dictionary(terms: list[bytes], starts: IntArray, postings: IntArray) -> TermDictionary:
-    """Cut sorted terms into pages. ``starts`` has where their postings begin, and the end."""
+    """Split sorted terms into pages. Term ``i`` has ``postings[starts[i] : starts[i + 1]]``."""
     numbers = np.arange(len(starts))
     begins = np.fromiter(chain((0,), map(len, terms)), np.int64, len(starts)).cumsum() + numbers
     cuts = [0, len(terms)] if terms else []

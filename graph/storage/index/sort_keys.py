@@ -48,7 +48,8 @@ _STRING = _TAGS[semantics.STRING]
 _NAN_KEY = _TAGS[semantics.NAN]
 # The terminator of variable-length values. It sorts below any tag and any byte of a string.
 _STOP = b"\x01"
-# UTF-8 has the order of code points and no byte above 0xF4, so its bytes can make room for _STOP.
+# Adds 2 to each byte of a string, so that all bytes sort above ``_STOP``. This keeps the order,
+# because UTF-8 sorts by code point and has no byte above 0xF4.
 _SHIFTED = bytes([min(byte + 2, 0xFE) for byte in range(256)])
 
 # A number is encoded as the nearest float, then an integer's difference from it (at most 512).
@@ -58,10 +59,10 @@ _INVERTED = bytes(range(255, -1, -1))
 _EXACT_MAX = 2**53
 _REST_MAX = 1024
 _NO_REST = 2 * _REST_MAX + 1
-# The range of the keys of *plain numbers*, which compare as the bits of their floats do.
+# The key range of *plain numbers*: those from 0 to below 2^53, which sort like their float64 bits.
 PLAIN_NUMBERS = _pack_float(_POSITIVE, 0, _NO_REST), _pack_float(_POSITIVE, _EXACT_MAX, 0)
 
-# The bytes of each integer in the order key of a temporal value.
+# The size in bytes of each integer in the order key of a temporal value.
 _TEMPORAL_BYTES = {
     semantics.ZONED_DATETIME: (10, 3),
     semantics.LOCAL_DATETIME: (10,),
@@ -112,7 +113,8 @@ def _body(rank: int, value: Any) -> bytes:
         parts = parts[0] if type(parts[0]) is tuple else parts
         sizes = _TEMPORAL_BYTES[rank]
         body = b"".join(map(_integer, parts, sizes))
-        return body + string_prefix(parts[-1]) if len(parts) > len(sizes) else body  # a zone's name
+        # An additional last part is the name of the time zone.
+        return body + string_prefix(parts[-1]) if len(parts) > len(sizes) else body
     if rank == semantics.BOOLEAN:
         return b"\x01" if value else b"\x00"
     if rank == semantics.LIST:
@@ -147,7 +149,7 @@ def type_range(rank: int) -> tuple[bytes, bytes]:
 
 
 def _may_equal(value: Any, work: Work | None = None) -> bool:
-    """Whether a stored value can equal this one. None does if it has a null or NaN anywhere."""
+    """Whether any stored value can equal ``value``. False if it contains a null or NaN."""
     rank = rank_of(value)
     if rank == semantics.LIST or rank == semantics.MAP:
         work = work or Work()
@@ -176,12 +178,13 @@ def equality_key(values: Sequence[Any]) -> bytes | None:
 
 
 def plain_numbers(vector: Vector) -> npt.NDArray[np.float64] | None:
-    """A vector, which is not empty, as floats; None unless all its rows are plain numbers."""
+    """Convert a non-empty vector to floats; None unless all rows are numbers in [0, 2^53)."""
     vector = _tightened(vector)
     if vector.kind not in (Kind.INT, Kind.FLOAT) or vector.null_mask().any():
         return None
     nearest = vector.data + 0.0  # the addition also turns -0.0 into 0.0
-    return nearest if nearest.min() >= 0 and nearest.max() < _EXACT_MAX else None  # and no NaN
+    # A NaN fails these comparisons, too.
+    return nearest if nearest.min() >= 0 and nearest.max() < _EXACT_MAX else None
 
 
 def plain_number_keys(numbers: npt.NDArray[np.float64], room: int = 0) -> npt.NDArray[np.bytes_]:
@@ -205,7 +208,7 @@ def _number_keys(vector: Vector) -> list[bytes | None]:
     fields["tag"] = _POSITIVE - negative
     fields["float"] = np.where(negative, ~bits, bits)
     if vector.kind is Kind.INT and np.abs(nearest).max() >= _EXACT_MAX:
-        # In halves, because the nearest float may be 2 ** 63.
+        # Subtract the nearest float in two halves, since it may be 2 ** 63 and overflow int64.
         half = (nearest / 2).astype(np.int64)
         rest = np.where(np.abs(nearest) >= _EXACT_MAX, data - half - half, 0)
         fields["rest"] = _NO_REST + 2 * rest

@@ -46,7 +46,7 @@ _RECENT_BYTES_MAX = 2**20
 _SIZE_RATIO = 8
 # Up to this number of entries, handling them one by one is faster than using arrays.
 _FEW_ENTRIES = 32
-# Entries from which the number of distinct keys is estimated.
+# The sample size for estimating the number of distinct keys.
 _SAMPLE_ENTRIES = 64
 
 Part = tuple[IndexRun, Liveness | None]
@@ -74,7 +74,7 @@ class SortedEntries:
         self.size = size
         self.changes = changes
         self.stored: tuple[bytes, ...] = ()
-        self._recent_runs: list[Part] | None = None  # the recent entries, for many probes
+        self._recent_runs: list[Part] | None = None  # ``recent`` as runs, cached for bulk lookups
 
     # writes: an added entry must be absent, and a removed entry must be present
 
@@ -203,7 +203,7 @@ class SortedEntries:
     def items(
         self, low: bytes, high: bytes, descending: bool = False
     ) -> Iterator[tuple[bytes, int]]:
-        """The entries of a range, which may be padded, with their ids."""
+        """Yield (entry, id) for a range. An entry may be padded with zeros."""
         sources: list[Iterator[tuple[bytes, int]]] = []
         for run, live in self.parts:
             start, stop = run.position(low), run.position(high)
@@ -262,7 +262,7 @@ class SortedEntries:
             yield from run.repeated_keys()
 
     def distinct_keys(self) -> float:
-        """An estimate: each entry of a sample counts as one over the frequency of its key."""
+        """Estimate the number of distinct keys, weighting sampled entries by 1 / key frequency."""
         total = len(self.recent) + sum([run.size for run, _ in self.parts])
         step = max(total // _SAMPLE_ENTRIES, 1)
         sample = self.recent[::step]

@@ -35,14 +35,14 @@ class TextIndex(SearchIndex):
         values = columns[0].to_list()
         try:
             return [*map(str.encode, values)]
-        except (TypeError, UnicodeError):  # no string, or half of a surrogate pair
+        except (TypeError, UnicodeError):  # a value is not a string, or has a lone surrogate
             return [encoded(one) if isinstance(one, str) else None for one in values]
 
 
 def find_strings(
     parts: Parts, comparison: str, text: str, sizes: Iterator[int]
 ) -> Iterator[IntArray]:
-    """Yield the entities for whose string ``comparison`` holds, for ``sizes`` strings at a time.
+    """Yield the ids whose strings match ``text``, in batches of ``sizes`` distinct strings.
 
     ``comparison`` is ``CONTAINS``, ``STARTS WITH`` or ``ENDS WITH``.
     """

@@ -52,7 +52,11 @@ def segment_rows_max(dimensions: int, *, is_coded: bool) -> int:
 
 
 class InvertedLists(NamedTuple):
-    """The order of the rows of a coded segment. The arrays are empty if it has no centroids."""
+    """The inverted lists of a quantized segment. The arrays are empty if it has no centroids.
+
+    ``places`` maps a row to the position of its id, and ``rows`` is the inverse. ``offsets`` has
+    the first row of each list, followed by the end of the last.
+    """
 
     places: npt.NDArray[np.uint16]
     rows: npt.NDArray[np.uint16]
@@ -75,7 +79,7 @@ def record_fields(records: Codes) -> tuple[Codes, Floats, Floats, IntArray]:
 
 @dataclass(eq=False, slots=True, kw_only=True)
 class VectorSegment(Segment):
-    """A segment that has a body in place of dictionaries."""
+    """A segment whose ``body`` holds vectors or their binary codes, instead of terms."""
 
     dimensions: int
     is_coded: bool
@@ -90,13 +94,13 @@ class VectorSegment(Segment):
         return self._view(self.centroid_page, Centroids.parse)
 
     def places_of(self, rows: IntArray | slice) -> IntArray | slice:
-        """Translate rows of the body into places among the ids."""
+        """Map rows of the body to positions in the segment's sorted array of ids."""
         if self.centroid_page is None:
             return rows
         return self.coded().lists.places[rows].astype(np.int64)
 
     def rows_of(self, places: IntArray) -> IntArray:
-        """Return the ascending rows of the body for some ascending places among the ids."""
+        """Map ascending positions in the segment's array of ids to sorted rows of the body."""
         if self.centroid_page is None:
             return places
         return np.sort(self.coded().lists.rows[places], kind="stable").astype(np.int64)
@@ -142,7 +146,7 @@ class SegmentBuilder:
         self._rows = 0
 
     def add(self, ids: IntArray, vectors: Floats, stored: npt.NDArray[Any]) -> None:
-        """Add normalised ``vectors``, which the root has as ``stored``."""
+        """Add normalised ``vectors``. ``stored`` has their original values, for the checksums."""
         while len(ids):
             rows = min(len(ids), self._rows_max - self._rows)
             self._batches.append((ids[:rows], *self._encode(vectors[:rows], stored[:rows])))
@@ -157,12 +161,16 @@ class SegmentBuilder:
         return self._segments
 
     def _encode(self, vectors: Floats, stored: npt.NDArray[Any]) -> tuple[npt.NDArray[Any], ...]:
-        """Return plain vectors, or records, or records and the numbers of their lists."""
+        """Encode a batch.
+
+        A plain segment takes the vectors as they are. A coded segment takes their records and, if
+        it has centroids, the number of each vector's inverted list.
+        """
         if self._centre is None:
             return (vectors,)
         with np.errstate(all="ignore"):  # after an overflow, searches use the exact vector
             directions, radii = rotated_directions(vectors - self._centre)
-            # Only the centre itself has an alignment below 1, since it has no direction.
+            # The minimum of 1 affects only a vector equal to the centre, which has no direction.
             alignments = np.maximum(np.einsum("ij->i", np.abs(directions)), 1)
             lists = [] if self._centroids is None else [self._centroids.assign(vectors)]
         floats = np.column_stack([radii, alignments]).view(np.uint64)

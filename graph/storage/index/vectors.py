@@ -58,16 +58,18 @@ COSINE, EUCLIDEAN = "COSINE", "EUCLIDEAN"
 BATCH_ROWS: Final = 256
 # An index of up to this many vectors has no codes, and its answers are exact.
 _EXACT_ROWS_MAX = 8_192
-# Fewer or shorter vectors are compared as fast without codes.
+# Below this number of vectors, or of dimensions, binary codes do not make a search faster.
 _CODED_ROWS_MIN = 256
 _CODED_DIMENSIONS_MIN: Final = 17
-# The sizes from which an index, and a segment of such an index, have inverted lists. Up to
-# 200,000 vectors, a scan of all codes was as fast as probing.
+# A segment gets inverted lists (IVF) if its index has ``_LISTED_POPULATION_MIN`` vectors and the
+# segment itself has ``_LISTED_ROWS_MIN``. Up to 200,000 vectors, a scan of all codes was as fast as
+# probing.
 _LISTED_POPULATION_MIN = 262_144
 _LISTED_ROWS_MIN = 2_048
 # Segments are merged when together they are this many times as large as the largest of them.
 _MERGE_RATIO: Final = 3
-# Margins (``bit_codes.py``): with the default options, and one that practically never fails.
+# Safety margins of the distance bounds, in standard deviations (``bit_codes.py``). The first is for
+# the default options. With the second, a bound practically never fails.
 _DEFAULT_MARGIN: Final = 2.5
 _CERTAIN_MARGIN: Final = 7.0
 # The margin added for each doubling of the HNSW options, and when quantization is disabled.
@@ -101,21 +103,24 @@ class VectorIndex(SearchIndex):
         self._margin = _DEFAULT_MARGIN + _MARGIN_PER_DOUBLING * math.log2(effort)
         if not options.get("vector.quantization.enabled", True):
             self._margin += _UNQUANTIZED_MARGIN
-        self.effort = math.sqrt(effort)  # the factor on the lists that a search reads at least
+        self.effort = math.sqrt(effort)  # scales the minimum number of inverted lists to probe
 
     def margin(self, rows: int) -> float:
-        """The margin of a search among ``rows`` vectors."""
+        """Return the safety margin, in standard deviations, for a search of ``rows`` vectors."""
         return _CERTAIN_MARGIN if rows <= _EXACT_ROWS_MAX else self._margin
 
     # values
 
     def normalised(self, numbers: npt.NDArray[Any]) -> Floats | None:
-        """Convert a vector to float32, of length 1 for cosine; None if that is impossible."""
+        """Convert a vector to float32, with unit norm for cosine; None if that is impossible."""
         found = self._normalised_rows(numbers[np.newaxis])[0]
         return found if np.isfinite(found).all() else None
 
     def _normalised_rows(self, numbers: npt.NDArray[Any]) -> Floats:
-        """Normalise each row of a matrix. A row without a direction becomes NaN."""
+        """Convert a matrix to float32.
+
+        For cosine, rows get unit norm, and a zero row becomes NaN.
+        """
         with np.errstate(all="ignore"):
             scaled = unit_vectors(numbers.astype(np.float64)) if self.cosine else numbers
             return scaled.astype(np.float32, copy=False)
@@ -123,7 +128,7 @@ class VectorIndex(SearchIndex):
     def read(
         self, root: StoredReads, ids: IntArray, checksums: IntArray | None = None
     ) -> Iterator[tuple[IntArray, Floats, npt.NDArray[Any]]]:
-        """For each length, yield the ids with a vector, the normalised and the stored vectors."""
+        """Yield (ids, normalised vectors, stored vectors) for each dimension among ``ids``."""
         asked = self.info, self.info.properties[0], ids
         whole = root.stored_matrix(*asked, checksums)
         groups = _by_length(ids, root.stored_values(*asked)) if whole is None else [(ids, whole)]
@@ -135,7 +140,7 @@ class VectorIndex(SearchIndex):
                 yield owners[rows], matrix[rows], numbers[rows]
 
     def _read_length(self, root: Contents, length: int, ids: IntArray) -> tuple[IntArray, Floats]:
-        """Like ``read``, for the vectors of one length, and for ids that may not be members."""
+        """Read the normalised vectors of dimension ``length``, skipping ids outside the index."""
         for owners, vectors, _ in self.read(root, ids[root.members(self.info, ids)]):
             if vectors.shape[1] == length:
                 return owners, vectors
@@ -173,11 +178,12 @@ class VectorIndex(SearchIndex):
         return dimensions >= _CODED_DIMENSIONS_MIN and root.live_max(self) > _EXACT_ROWS_MAX
 
     def _new_parts(self, root: Contents, ids: IntArray, others: Sequence[LiveSegment]) -> Parts:
-        """Make parts of the vectors that some ascending ids have in ``root``."""
+        """Build segments from the vectors that the ascending ``ids`` have in ``root``."""
         centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
         for length in centres:
             if len(ids) > (rows := segment_rows_max(length, is_coded=True)):
-                # A shared centre would keep numbers of a vector that is erased in another segment.
+                # Give each segment its own centre. A shared centre would retain coordinates of a
+                # vector after that vector is erased from another segment.
                 first = self._new_parts(root, ids[:rows], others)
                 return first + self._new_parts(root, ids[rows:], [*others, *first])
         for start in range(0, len(ids), BATCH_ROWS):
@@ -210,7 +216,7 @@ class VectorIndex(SearchIndex):
         return None if centroids is None else (SegmentPage(centroids.encode()), centroids)
 
     def _centres(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
-        """A centre for each length that is to be coded: the median of a sample of the vectors."""
+        """Return the median of a sample as the centre, for each vector length to be quantized."""
         if len(ids) < _CODED_ROWS_MIN or root.live_max(self) <= _EXACT_ROWS_MAX:
             return {}
         # A fixed stride could miss all entities that have a vector.
@@ -251,7 +257,9 @@ class VectorIndex(SearchIndex):
 
 
 def _due_parts(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSegment]:
-    """Choose parts to rewrite as one segment, among those of one length, which ascend by size.
+    """Choose the parts to merge into one segment.
+
+    ``ascending`` has the parts of one vector length, sorted by size.
 
     Parts that are mostly dead or that lack their codes come first, and then the smallest ones.
     """

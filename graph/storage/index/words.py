@@ -8,9 +8,9 @@ tens of milliseconds, and then to everybody.
 *Scores* are BM25 as Lucene computes it. Phrases are matched against the texts themselves, so no
 positions are kept.
 
-*All properties.* An index on ``*`` has one such "property": the texts of all, each behind the name
-of its property. A query on one property searches all of them first, and then rechecks that
-property's texts.
+*All properties.* An index on ``*`` has a single field with the texts of all properties, each
+prefixed by its property's name. A query on one property searches all of them first, and then
+rechecks that property's texts.
 """
 
 from __future__ import annotations
@@ -77,7 +77,7 @@ class Documents(NamedTuple):
 
 
 class Postings(NamedTuple):
-    """The ascending ids that have a term, with its frequency and their numbers of terms."""
+    """A term's documents: ascending ids, term frequencies, and document lengths in terms."""
 
     ids: IntArray
     frequencies: npt.NDArray[Any]
@@ -93,11 +93,12 @@ class Field:
     def __init__(self, parts: Parts, place: int) -> None:
         self._parts, self._place = parts, place
         self._located: dict[str, list[tuple[LiveSegment, npt.NDArray[np.uint32]]]] = {}
-        self.documents = sum([part.sums[2 * place] for part in parts])  # that have the property
+        # The number of documents that have the property.
+        self.documents = sum([part.sums[2 * place] for part in parts])
         self.total = sum([part.sums[2 * place + 1] for part in parts])  # terms of all documents
 
     def _locate(self, term: str) -> list[tuple[LiveSegment, npt.NDArray[np.uint32]]]:
-        """The postings of a term in each part that has any, with those of dead documents."""
+        """Return a term's postings in each part that has any, including dead documents."""
         if term not in self._located:
             sought = encoded(term)
             found = [(part, part.segment.postings(self._place, sought)) for part in self._parts]
@@ -147,7 +148,10 @@ class Field:
     def holders(
         self, low: str, high: str, accepts: Callable[[str], object], check: Callable[[], None]
     ) -> IntArray:
-        """Return the sorted ids with an accepted term from ``low`` through the prefix ``high``."""
+        """Return the sorted ids of the documents with a term that passes ``accepts``.
+
+        Only terms from ``low`` through the last one that starts with ``high`` are tested.
+        """
         bounds = encoded(low), encoded(high) + SEPARATOR
         accepts, found = lru_cache(_VERDICTS_MAX)(accepts), []
         for part in self._parts:
@@ -166,7 +170,7 @@ class Field:
         return math.log(1 + (self.documents - documents + 0.5) / (documents + 0.5))
 
     def weighed(self, postings: Postings, worth: float) -> Documents:
-        """The BM25 scores of documents, without the factor that is the same for all."""
+        """Return the BM25 scores for a term of weight ``worth``, omitting the constant factor."""
         ids, frequencies, lengths = postings
         average = max(self.total / max(self.documents, 1), 1e-9)
         divisors = lengths * (_K1 * _B / average)
@@ -230,7 +234,7 @@ class FulltextIndex(SearchIndex):
 
 
 class FulltextReader:
-    """A full-text index as one root has it, for one search. ``keys`` reads the texts of entities.
+    """Reads a root's full-text index for one search. ``keys`` reads the texts of entities.
 
     Its methods, and those of its fields, raise ``DamagedSegmentError``.
     """

@@ -27,21 +27,24 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["DistanceBounds", "QueriedParts", "Selection", "squared_distances"]
 
-# ``of_rank`` looks for this rank in a sample of the bounds.
+# ``of_rank`` chooses its sampling step so that the wanted bound has about this rank in the sample.
 _SAMPLE_RANK: Final = 16
 # The relative error of a distance that is computed with 32 bits.
 _ROUNDING: Final = 2e-6
 
 
 class Selection(NamedTuple):
-    """Some rows of the part with a number in ``QueriedParts``. None stands for all rows."""
+    """Selected ``rows`` (None: all) of the segment at index ``number`` in ``QueriedParts``."""
 
     number: int
     rows: IntArray | None
 
 
 class QueriedParts:
-    """The parts of an index, with a query as seen from the centre of each. Coded ones are first."""
+    """An index's segments, with the query vector encoded relative to each segment's centre.
+
+    The coded (quantized) segments come first.
+    """
 
     def __init__(self, parts: list[LiveSegment], query: Floats, *, is_cosine: bool) -> None:
         self.query, self._is_cosine = query, is_cosine
@@ -54,7 +57,7 @@ class QueriedParts:
             self._codes = codes_of(self._directions)
 
     def coarse(self, number: int, rows: IntArray | None, margin: float) -> Floats:
-        """Return the coarse bounds of some rows of a part. A dead vector gets NaN."""
+        """Return coarse lower bounds of the distances to a segment's ``rows``; NaN if deleted."""
         segment, chosen = self.segments[number], slice(None) if rows is None else rows
         if not segment.is_coded:
             bounds = self._plain_bounds(segment.plain()[chosen])
@@ -78,7 +81,7 @@ class QueriedParts:
         return _distances_by_angle(radii.copy(), self._radii[number], cosines)
 
     def fine(self, gathered: dict[int, Codes], margin: float) -> tuple[IntArray, Floats]:
-        """Return the checksums and fine bounds of some records, which are keyed by their part."""
+        """Return the checksums and fine distance bounds of records, given by segment number."""
         owners = np.repeat([*gathered], [records.shape[1] for records in gathered.values()])
         codes, radii, alignments, checksums = record_fields(
             np.concatenate([*gathered.values()], axis=1)
@@ -88,7 +91,7 @@ class QueriedParts:
 
 
 class DistanceBounds:
-    """The bounds of the rows of some selections, end to end.
+    """Lower bounds of the distances to all rows of ``selections``, concatenated.
 
     ``coarse`` is NaN for a dead vector, and 0 where it overflows. ``starts`` has the position of
     each selection in ``coarse``, and of the end.

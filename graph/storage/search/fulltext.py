@@ -1,8 +1,8 @@
 """Runs a full-text query in a root, and yields the hits with the best first.
 
 Each part of a query (``lucene.py``) gives documents of the index with scores (``words.py``), and
-the parts are joined as Lucene joins them: a text that is asked of several properties has the sum of
-what it scores in each; patterns and ranges score 1 for each property.
+the parts are joined as Lucene joins them: a search in several properties sums the scores from each;
+patterns and ranges score 1 for each property.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _NONE: Final = Documents(np.empty(0, np.int64), np.empty(0, np.float64))
 _EXPANSIONS_MAX: Final = 50
 # The maximum number of words in a plain-text query. Each costs a search, like a clause.
 _WORDS_MAX: Final = 1_024
-# Hits that are yielded at a time; most callers want a few.
+# The size of the first batch of hits. It is small because most callers want only a few.
 _BATCH_ROWS: Final = 32
 _BATCH_ROWS_MAX: Final = 4_096
 # The batch size, in documents, for phrase matching.
@@ -56,7 +56,7 @@ _BRIEF_POSTINGS_MAX: Final = 65_536
 # To find a threshold for the best k scores without sorting all, ``_border`` cuts the scores into
 # this many slices per hit. At least k scores reach the k-th greatest of the slices' maxima.
 _SLICES_PER_HIT: Final = 4
-# Scores are rounded to 32 bits before they are compared.
+# A tolerance for score thresholds, since scores are rounded to 32 bits before they are compared.
 _MARGIN: Final = 1 + 1e-6
 
 Check = Callable[[], None]
@@ -95,7 +95,7 @@ def find_texts(
 
     def evaluate(count: int | None) -> tuple[Documents, bool]:
         while True:
-            with suppress(DamagedSegmentError):  # the root replaces the segment
+            with suppress(DamagedSegmentError):  # the retry rebuilds the damaged segment
                 reader = root.fulltext(info, before_long_step)
                 return _FulltextSearch(reader, check, name, before_long_step).best(parsed, count)
 
@@ -128,9 +128,9 @@ def _batches(
 
 
 def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
-    """Yield row numbers by falling score, then row, in batches of which the first has ``size``.
+    """Yield row numbers in batches, by descending score and then by row.
 
-    Callers seldom want another, so the others are put in order only then.
+    The first batch has ``size`` rows. Callers seldom need more, so the rest is sorted on demand.
     """
     size = min(size, _BATCH_ROWS_MAX)
     border = _border(scores, size)
@@ -144,7 +144,7 @@ def _best_first(scores: Scores, size: int) -> Iterator[IntArray]:
 
 
 def _border(scores: Scores, count: int) -> float:
-    """A score that the best ``count`` reach, and usually few others."""
+    """Return a threshold that the best ``count`` scores reach, and usually few others."""
     if len(scores) <= _SLICES_PER_HIT * count:
         return -np.inf
     if (step := len(scores) // (_SLICES_PER_HIT * count)) > _SLICES_PER_HIT:
@@ -162,7 +162,10 @@ class _ScoredTerm(NamedTuple):
 
 
 class _FulltextSearch:
-    """Evaluates one full-text query. No hits give ``_NONE``, and no terms give None."""
+    """Evaluates one full-text query.
+
+    A clause evaluates to ``_NONE`` if it has no hits, and to None if it has no terms.
+    """
 
     def __init__(
         self, reader: FulltextReader, check: Check, analyzer: str | None, before_long_step: Check
@@ -173,7 +176,9 @@ class _FulltextSearch:
         self._analyze = reader.index.analyze if analyzer is None else find_analyzer(analyzer)
 
     def _count(self, of: Field, term: str) -> int:
-        """The number of documents that have a term, whose postings are about to be read."""
+        """Return a term's document frequency, and call ``before_long_step`` if work has added
+        up.
+        """
         self._lookups += len(self._reader.parts)
         if self._lookups > _BRIEF_LOOKUPS_MAX:
             self._before_long_step()
@@ -379,7 +384,7 @@ def _sum(parts: Sequence[Documents]) -> Documents:
 
 
 def _best_sums(few: Documents, many: Documents, wanted: int) -> Documents:
-    """At least the ``wanted`` best of the ``_sum`` of two parts, without merging them."""
+    """Return at least the ``wanted`` best hits of ``_sum([few, many])``, without a full merge."""
     places = many.numbers[:-1].searchsorted(few.numbers)
     is_shared = many.numbers[places] == few.numbers
     scores = many.scores.copy()
@@ -421,7 +426,7 @@ def _phrase_frequency(words: list[str], terms: list[str], slop: int) -> float:
     for place, word in enumerate(words):
         if word in wanted:
             places.setdefault(word, []).append(place)
-    # Where the phrase would begin if this word were in its place.
+    # For each occurrence of a term, compute where the phrase would have to begin.
     begins = sorted(
         (at - row, row) for row, term in enumerate(terms) for at in places.get(term, ())
     )

@@ -25,13 +25,14 @@ from rayft.graph.storage.search.distance_bounds import QueriedParts, Selection
 
 __all__ = ["InvertedListProbe", "plan_probes"]
 
-# Fewer vectors are scanned faster than their lists are probed.
+# Below this number of vectors, a full scan is faster than probing the inverted lists.
 _PROBED_ROWS_MIN = 49_152
 # With the default options, the first round reads this many lists.
 _FIRST_LISTS = 24
 # Beyond this share of the lists, one scan of the rest is faster than further rounds.
 _PROBED_SHARE_MAX: Final = 0.5
-# The order of the lists is telling if few of the lowest bounds so far are from the last round.
+# The ranking of the lists is trusted if at most the fraction ``_LATE_SHARE_MAX`` of the
+# ``_LOWEST_BOUNDS`` lowest distance bounds so far come from the last round.
 _LOWEST_BOUNDS: Final = 64
 _LATE_SHARE_MAX: Final = 0.2
 
@@ -69,7 +70,8 @@ class InvertedListProbe:
             is_telling = int((bounds <= self._lowest[-1]).sum()) <= _LATE_SHARE_MAX * _LOWEST_BOUNDS
         if is_telling and not had_candidates:
             return False
-        # Lists differ in size, and the tests need a round with as many rows as all earlier ones.
+        # Double both the lists and the rows read so far. Lists differ in size, and the stopping
+        # criteria need a round with as many rows as all earlier rounds together.
         doubled = int(self._total_rows.searchsorted(2 * self._total_rows[self._stop - 1])) + 1
         self._start, self._stop = self._stop, max(2 * self._stop, doubled)
         if self._stop > _PROBED_SHARE_MAX * len(self._ranked):

@@ -7,9 +7,9 @@
     title:fox    title:(fox dog)    "quick fox"    "quick fox"~3    qui*    q?ick    /qui.k/
     quikc~    quick~1    [a TO c]    {a TO *}    fox^2    *:*
 
-A backslash takes any meaning from the character after it. ``AND`` makes the clauses on both of its
-sides required, and nothing else is changed by it: ``a OR b AND c`` asks for b and c, and is content
-with a. Source: Apache Lucene's documentation of its classic query parser.
+A backslash escapes the next character. ``AND`` makes the clauses on both of its sides required, and
+affects no others: ``a OR b AND c`` requires b and c, and a is optional. Source: Apache Lucene's
+documentation of its classic query parser.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ __all__ = [
 ]
 __all__ += ["Range", "Words", "parse_query"]
 
-# A query is read recursively, and each part of it costs a search.
+# Nesting is limited because parsing is recursive, and clauses because each one costs a search.
 _DEPTH_MAX = 100
 _CLAUSES_MAX = 1_024
 
@@ -255,7 +255,7 @@ class _LuceneParser:
         if self.kind == "fuzzy":
             edits = self._tilde(2)
             text = self._normalize(_plain(value))
-            if edits % 1:  # how alike, from 0 to 1, in older versions
+            if edits % 1:  # older Lucene syntax gives a similarity from 0 to 1 instead
                 edits = (1 - edits) * len(text)
             return Fuzzy(field, text=text, edits=min(int(edits), 2))
         if value.isalnum():

@@ -44,15 +44,18 @@ __all__ = ["nearest", "nearest_among"]
 
 Keep = Callable[[IntArray], BoolArray]
 
-# The first round of steps 2 and 3 takes about this many vectors, and each later one a multiple.
+# The first round computes fine bounds for about ``_FIRST_ROUND_ROWS`` vectors. Each later round
+# takes ``_ROUND_GROWTH`` times as many.
 _FIRST_ROUND_ROWS: Final = 128
 _ROUND_GROWTH: Final = 32
-# Step 3 begins with this many vectors beyond those wanted, and doubles its batches up to a limit.
+# The first batch of exact scoring has ``_SPARE_ROWS`` more vectors than the wanted hits. Later
+# batches double in size, up to ``_SCORED_ROWS_MAX``.
 _SPARE_ROWS: Final = 8
 _SCORED_ROWS_MAX: Final = 4_096
 # Probing goes on while a round of lists has more than this many candidates for each hit.
 _LATE_CANDIDATES_PER_HIT: Final = 0.1
-# Fewer hits say too little about the remaining lists, so a search that probes looks for this many.
+# A search that probes inverted lists looks for at least this many hits. Fewer hits would say too
+# little about whether the remaining lists can be skipped.
 _PROBED_HITS_MIN: Final = 10
 
 
@@ -168,7 +171,7 @@ class _TopHitsSearch:
         ]
 
     def _search_rows(self, bounds: DistanceBounds) -> list[Floats]:
-        """Run steps 2 and 3, and return the fine bounds that they computed."""
+        """Refine the lowest coarse bounds and score the best vectors. Returns the fine bounds."""
         done, rank, all_fine = -inf, _FIRST_ROUND_ROWS + 4 * self._count, []
         if self._reach < inf:
             rank *= _ROUND_GROWTH
@@ -194,7 +197,7 @@ class _TopHitsSearch:
             start, size = stop, max(size, min(2 * size, _SCORED_ROWS_MAX))
 
     def _score(self, ids: IntArray, checksums: IntArray | None = None) -> None:
-        """Compare the query with the vectors that the root shows for some ids."""
+        """Score the visible vectors of ``ids`` exactly, and update the best hits."""
         root, info = self._root, self._index.info
         self._check()
         kept = root.members(info, ids).nonzero()[0] if len(ids) else ids
@@ -209,7 +212,7 @@ class _TopHitsSearch:
                     continue
                 all_ids.append(owners)
                 if self._index.cosine:
-                    # Unlike BLAS, einsum rounds equal rows equally, wherever they stand.
+                    # Unlike BLAS, einsum gives equal rows the same result at any position.
                     scores = similarities(np.einsum("ij,j->i", vectors, self._vector))
                     all_distances.append(4 * (1 - scores.astype(np.float64)))
                 else:

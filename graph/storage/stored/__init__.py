@@ -1,1 +1,1 @@
-"""A root as immutable blocks of plain arrays, and a root that works on buffers of them."""
+"""Stores a root as immutable blocks of plain arrays, and opens roots that read them in place."""

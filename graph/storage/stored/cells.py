@@ -80,7 +80,7 @@ def write_cells(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None
 
 
 def write_array(dense: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]:
-    """Write the chunks of an array, and of a column also its counts and its heap."""
+    """Write an array's chunks. For a column, also write its tag counts and its heap."""
     if isinstance(dense, Column):
         yield from _write_heap(dense, sink, top)
     yield from write_chunks(dense, sink, top)
@@ -116,7 +116,7 @@ def _write_chunk(sink: Sink, chunk: SparseChunk) -> StoredPart:
 
 
 def open_cells(root: RootState, top: DirectoryReader) -> None:
-    """Give a new root, which has its names, the cells that ``top`` lists next."""
+    """Open the cells that ``top`` lists next into a new root, whose catalog must be loaded."""
     open_entities(root, top, of_nodes=True)
     open_entities(root, top, of_nodes=False)
     for table in _tables(root):
@@ -130,7 +130,8 @@ def open_cells(root: RootState, top: DirectoryReader) -> None:
 
 def open_entities(root: RootState, top: DirectoryReader, *, of_nodes: bool) -> None:
     """Open the bitmap of the nodes that exist, or the relationship table."""
-    # The data cached with a chunk depends on the names of labels and types, or on the heap.
+    # The last argument decides which roots may share a chunk. It is needed because the data cached
+    # with a chunk depends on the names of labels and types, or on the heap.
     if of_nodes:
         open_chunks(root.alive, top, root.alive.packing, ("label", None))
     else:
@@ -156,7 +157,7 @@ def open_array(
 
 
 def _open_heap(cells: TaggedCells, top: DirectoryReader) -> bytes | None:
-    """Read the counts of some cells and open their heap, whose name is returned."""
+    """Read the tag counts of ``cells`` and open their heap. Returns the heap's block name."""
     cells.counts = [0, *top.numbers(TAGS - 1)]
     cells.suspicion = top.number(), top.number()
     if not _uses_heap(cells):
@@ -221,7 +222,7 @@ def adopt_cells(root: RootState, source: BlockSource) -> None:
 
 
 def purge_cells(root: RootState, store: Store) -> Steps[None]:
-    """Replace the blocks of an opened root that have former cells, or values of such cells."""
+    """Rewrite the blocks of an opened root that still hold deleted or overwritten values."""
     for owner in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
         if _uses_heap(owner):
             owner.heap = yield from purged_heap(owner.heap, owner.used_tags() != NULL, store)

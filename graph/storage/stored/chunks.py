@@ -78,8 +78,8 @@ def _base_and_patch(chunk: CellChunk, piece: Chunked, sink: Sink) -> tuple[Block
             if len(offsets) <= (_LONE_CELLS_MAX if is_lone else PATCH_CELLS_MAX):
                 _keep(base, sink)
                 return base, _patch(arrays, offsets, piece.layout)
-    # Other forks descend from the same stored chunk, or borrow the same arrays for other edits.
-    # They will write the same block.
+    # A new base block is needed. Prefer contents that other forks also have (the last stored state,
+    # or the borrowed arrays), so that all of them write the same block.
     if len(edits) > PATCH_CELLS_MAX:
         under = arrays
     if origin is not None and origin.base.extent is not None:
@@ -128,7 +128,7 @@ def open_chunks(
 
 
 def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
-    """Exchange the chunks that have not changed since they were written for stored ones."""
+    """Replace the chunks that are unchanged since they were written by views of their blocks."""
     if isinstance(chunks := piece.chunks, Unopened):
         chunks.locate(source)
         return
@@ -155,7 +155,7 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
 
 
 def purge_chunks(piece: Chunked, store: Store) -> Steps[None]:
-    """Give a new base to each chunk of an opened array whose patch hides a cell."""
+    """Rewrite each base block of an opened array that holds an old value beneath its patch."""
     for number, chunk in piece.chunks.copy().items():
         assert chunk.stored is not None
         base, patch, layout, _ = chunk.stored

@@ -1,8 +1,8 @@
 """The metadata of a stored root: its next ids, schema, names, and counts by type.
 
 These are lists that grow at their ends and change in few places. So each is cut into pages, which
-are blocks of their own, and only the rest stands in the top directory. A checkpoint or a branch
-then stores the pages that it has changed, however many names the graph has.
+are blocks of their own, and only the last, partial page is stored in the top directory. A
+checkpoint or a branch then stores the pages that it has changed, however many names the graph has.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _PAGE_BYTES = 4_096
 
 
 def write_description(root: Root, sink: Sink, top: DirectoryWriter) -> None:
-    """Describe a root that nobody changes in ``top``."""
+    """Write a root's metadata to the directory ``top``. The root must not change meanwhile."""
     top.numbers(root.next_node_id, root.next_relationship_id, root.alive.count, root.table.count)
     _write_pages(_of_schema(root.schema), sink, top)
     for names in (root.label_names, root.type_names, root.key_names):

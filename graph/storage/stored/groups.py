@@ -62,11 +62,12 @@ __all__ = [
 
 # A run is merged with the later ones if the ratio of its size to theirs is at most this.
 _MERGE_RATIO = 16
-# The offsets of a shorter run are computed when it is read.
+# The minimum size of a run whose offsets are stored. Shorter runs compute them when they are read.
 _WITH_OFFSETS_MIN = 1_025
 _RUN_HEAD = struct.Struct("<iBBxx")
 _PATCH_END = struct.Struct("<qH")
-# The nodes with dead entries are listed in 16 bits each, or have a bit each if that is shorter.
+# A patch encodes the nodes with dead entries as a list of 16-bit offsets, or as a bit mask of this
+# size if that is shorter.
 _MASK_BYTES = CHUNK_IDS // 8
 _ID_TYPES: dict[int, np.dtype[Any]] = {4: np.dtype(np.int32), 8: np.dtype(np.int64)}
 
@@ -125,7 +126,7 @@ def malformed_patch() -> CorruptionError:
 
 
 def _nodes_bytes(group: AdjacencyGroup) -> bytes:
-    """The nodes that may have dead entries, as a patch has them."""
+    """Encode the set of nodes that may have dead entries, for the group's patch."""
     if not group.dead:
         return b""
     if group.nodes_with_dead == ALL_NODES:
@@ -137,7 +138,10 @@ def _nodes_bytes(group: AdjacencyGroup) -> bytes:
 
 
 def nodes_of(data: bytes, dead: int) -> int:
-    """The bits of the nodes with ``dead`` entries in a patch. Raises ``CorruptionError``."""
+    """Decode a patch's bit set of the nodes with dead entries.
+
+    ``dead`` is the number of those entries. Raises ``CorruptionError``.
+    """
     if len(data) == _MASK_BYTES:
         bits = int.from_bytes(data, "little")
     elif len(data) % 2:
@@ -211,7 +215,7 @@ def open_groups(adjacency: Adjacency, top: DirectoryReader) -> None:
 
 
 def adopt_groups(adjacency: Adjacency, source: BlockSource) -> None:
-    """Exchange the runs that have been written for stored ones."""
+    """Replace the runs that have been written by views of their blocks."""
     if isinstance(groups := adjacency.groups, Unopened):
         groups.locate(source)
         return

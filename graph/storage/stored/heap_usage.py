@@ -20,9 +20,9 @@ __all__ = ["structure_bytes"]
 
 T = TypeVar("T")
 
-# The maximum number of a piece's chunks or groups to sample.
+# The maximum number of chunks or groups to sample from each array or adjacency.
 _SAMPLED_PARTS = 64
-# Python's objects for a chunk or group, and for one of its edits.
+# The overhead in bytes of the Python objects for one chunk or group, and for one edit.
 _PART_BYTES, _EDIT_BYTES = 600, 120
 
 
@@ -60,5 +60,5 @@ def _group_bytes(group: AdjacencyGroup) -> int:
     for run in group.runs:
         size += run.heap_bytes
         if run.extent is not None and run.is_read and run.arrays().offsets.flags.owndata:
-            size += run.arrays().offsets.nbytes  # those of a short run are not stored
+            size += run.arrays().offsets.nbytes  # a short run's offsets are computed in memory
     return size

@@ -1,4 +1,5 @@
-"""A column's heap as blocks: pages of values (``values.py``) and runs of hashes (``hashes.py``).
+"""A column's heap as blocks: pages of values (``stored_values.py``) and runs of hashes
+(``hashes.py``).
 
 A heap only grows, so a checkpoint adds pages for the new values and leaves the others alone. Only a
 small last page is written again. New hashes become a run, which is merged with the runs that are
@@ -36,7 +37,7 @@ from rayft.graph.values.vector import BoolArray
 
 __all__ = ["adopt_heap", "open_heap", "purged_heap", "write_heap"]
 
-# A last page with fewer bytes is written again with the values after it.
+# If the last page is smaller than this, it is rewritten together with the new values.
 _PAGE_BYTES_MIN = 32 * 1024
 # The maximum count and bytes of the values at the end of a heap that no run of hashes covers. The
 # first lookup decodes them.
@@ -183,7 +184,7 @@ def _run(
 
 
 def adopt_heap(heap: Heap, source: BlockSource) -> None:
-    """Let a heap read the values that have been written from their blocks."""
+    """Switch a heap to reading its already written values from their blocks."""
     blocks = heap.written
     located = [page.block.locate(source) for page in blocks.pages]
     located += [block.locate(source) for run in blocks.runs for block in run.blocks]
@@ -196,7 +197,7 @@ def adopt_heap(heap: Heap, source: BlockSource) -> None:
 
 
 def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
-    """An opened heap with nulls for its unused values. All others keep their numbers."""
+    """Return a copy of an opened heap with its unused values nulled. No value is renumbered."""
     if is_used[1:].all():
         return heap
     clean, pages, runs = Heap(), list(heap.written.pages), []
@@ -210,7 +211,7 @@ def purged_heap(heap: Heap, is_used: BoolArray, store: Store) -> Steps[Heap]:
             data = page.with_nulls(is_garbage)
             pages[place] = ValuePage(put_readable(store, data), page.first, page.count, len(data))
         yield
-    for run in heap.written.runs:  # a short string can be guessed from its hash
+    for run in heap.written.runs:  # purge hashes too, since they can reveal short strings
         blocks, lasts = [], []
         for place, block in enumerate(run.blocks):
             entries = np.frombuffer(run.view(place), np.uint64)

@@ -53,13 +53,16 @@ __all__ = [
     "write_entries",
 ]
 
-# A segment has 2 ** this many entries, and fewer if they are wide, but whole pages of marks.
+# A segment has ``2 ** _SEGMENT_BITS`` entries, or fewer if they are wide. The minimum is one
+# ``Liveness`` page, so that segments always consist of whole pages.
 _SEGMENT_BITS = 16
 _SEGMENT_BITS_MIN = 12
 _NARROW_BITS = 6
-# A merge holds a copy of the run, the other run, and both together.
+# The memory that a merge needs, as a multiple of the run's size. It holds a copy of the run, the
+# other run, and the result.
 _MERGE_COPIES = 3
-# A segment is written as a whole. So stored runs of very wide entries stay apart from this size on.
+# Stored runs are not merged if a segment of the result would exceed this size, because a segment is
+# written in one piece. This affects only very wide entries.
 _SEGMENT_BYTES_MAX = 32 * 2**20
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
@@ -67,8 +70,8 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 class StoredRun(IndexRun):
     """A run whose segments of ``2 ** bits`` entries are read when they are first needed.
 
-    A run that was ``extended`` has ``blocks`` only for its first segments. The others are in the
-    heap, and have their block as ``stored`` once they are written.
+    A run made by ``extended`` has ``blocks`` only for its first segments. The other segments are in
+    memory, and each records its block in its ``stored`` field once it is written.
     """
 
     __slots__ = ("_extents", "_last_array", "_segments", "bits", "blocks", "lasts")
@@ -135,7 +138,7 @@ class StoredRun(IndexRun):
         return segment
 
     def _marks(self, number: int, live: Liveness | None) -> Liveness | None:
-        """The marks for the positions in a segment."""
+        """Return the slice of ``live`` that covers the segment ``number``."""
         if live is None or not number:
             return live
         return live.part(number << self.bits, (number + 1) << self.bits)
@@ -163,7 +166,7 @@ class StoredRun(IndexRun):
         if not full or other.first <= self.last or other.width != self.width:
             return None
         if isinstance(other, StoredRun) and not SPARE_MEMORY.has_room(2 * other.memory_bytes):
-            return None  # it would be read back and copied
+            return None  # there is no memory to load and copy ``other``
         rest, new = self.between(full * step, self.size, None), other.between(0, other.size, None)
         entries: ByteArray = np.concatenate((rest[0], new[0]))
         owners: IntArray = np.concatenate((rest[1], new[1]))
@@ -355,7 +358,7 @@ def adopt_entries(entries: SortedEntries, source: BlockSource) -> None:
 
 
 def purged_entries(entries: SortedEntries, store: Store) -> Steps[SortedEntries]:
-    """Opened entries without the removed ones."""
+    """Rewrite the entries of an opened index, so that no block holds a removed entry."""
     parts: list[Part] = []
     for run, live in entries.parts:
         assert isinstance(run, StoredRun)
@@ -365,13 +368,16 @@ def purged_entries(entries: SortedEntries, store: Store) -> Steps[SortedEntries]
 
 
 def _purged(run: StoredRun, live: Liveness, store: Store) -> Steps[StoredRun]:
-    """Segments have a fixed size, so all from the first removed entry on are written again."""
+    """Rewrite a run without its removed entries.
+
+    Segments have a fixed size, so all segments from the first removed entry on are written again.
+    """
     step, width = 1 << run.bits, run.width
     whole = int(live.between(0, run.size).argmin()) // step
     first = run.first if whole else run.entry(next(live.spans(0, run.size)).start)
     blocks, lasts = run.blocks[:whole], run.lasts[:whole]
     owners, entries, count = list[memoryview](), list[memoryview](), whole * step
-    for span in live.spans(count, run.size):  # none crosses the end of a segment
+    for span in live.spans(count, run.size):  # no span crosses the end of a segment
         number, start = divmod(span.start, step)
         data, end = run.blocks[number].read(), start + len(span)
         keys = data[8 * min(run.size - number * step, step) :]

@@ -59,7 +59,7 @@ def with_single_changes(write_set: WriteSet) -> WriteSet:
         rows_max, split = _SPLITS.get(type(step), (0, None))
         if split is not None and is_scattered(step.ids, rows_max):
             ids = step.ids.tolist()
-            if len(set(ids)) == len(ids):  # an operation counts repeated ids in its own way
+            if len(set(ids)) == len(ids):  # with repeated ids, splitting would change the counters
                 steps += split(step, ids)
                 continue
         steps.append(step)

@@ -104,7 +104,7 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
     Raises ``SchemaError`` (exists already, is not there), ``ConstraintError`` (the data breaks a
     new constraint), ``LimitError``, ``GraphError`` (data operations in the same write set).
     """
-    draft = root.fork()  # takes the entries of new search indexes
+    draft = root.fork()  # this fork collects the entries of new search indexes
     schema, ranges = root.schema, root.ranges
     names: dict[str, list[str]] = {NODE: [], RELATIONSHIP: [], "key": []}
     if dropped := _leading_dependent_drops(schema, write_set):
@@ -148,7 +148,10 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
 
 
 def _leading_dependent_drops(schema: Schema, write_set: WriteSet) -> set[str]:
-    """The dependent constraints that the first steps drop. Single drops take quadratic time."""
+    """Return the element-type constraints that the write set's leading steps drop.
+
+    They are dropped together, because dropping them one by one takes quadratic time.
+    """
     names: set[str] = set()
     for step in write_set.steps:
         rule = schema.constraints.get(step.name) if isinstance(step, DropConstraint) else None
@@ -172,7 +175,8 @@ def _ranges_after(
             return known
         ranges, info = forked(known), before.indexes[op.name].info
         del ranges[op.name]
-        heir = after.find(info.label, info.properties, RANGE, info.entity)  # that it has covered
+        # A range index that the dropped constraint's index was serving now needs its own entries.
+        heir = after.find(info.label, info.properties, RANGE, info.entity)
         if info.kind == UNIQUE and heir is not None:
             ranges[heir.info.name] = entries_of(root, heir)
         return ranges
@@ -202,7 +206,8 @@ def _create_index(root: IndexReads, schema: Schema, op: CreateIndex) -> Schema:
     place = (name, spec.kind, spec.entity, spec.label, spec.properties)
     info = IndexInfo(*place, None, spec.more_labels, spec.options)
     existing = index_in_the_way(schema, spec) or schema.indexes.get(name)
-    if existing is not None and existing.info.kind == spec.kind == TTL:  # it keeps its entries
+    # Replacing a TTL index changes its options and keeps its entries.
+    if existing is not None and existing.info.kind == spec.kind == TTL:
         return schema.replaced(build_index(root, info))
     if existing is not None or name in schema.constraints:
         if op.if_not_exists:
@@ -213,7 +218,7 @@ def _create_index(root: IndexReads, schema: Schema, op: CreateIndex) -> Schema:
 
 
 def index_in_the_way(schema: Schema, spec: IndexSpec | ConstraintSpec) -> Index | None:
-    """The existing index that is equivalent to a new index, or to a new constraint's."""
+    """Return the existing index equivalent to the one that ``spec`` would create, if any."""
     if isinstance(spec, ConstraintSpec):
         return schema.find(spec.label, spec.properties, RANGE, spec.entity)
     if spec.kind == LOOKUP:
@@ -284,7 +289,8 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
     place = index_in_the_way(schema, op.spec) if info.indexed else None
     named = schema.indexes.get(info.name)
     if not same and named is None and info.name not in schema.constraints:
-        # An index on the same properties is covered. It satisfies IF NOT EXISTS in older logs.
+        # An index on the same properties is no conflict: the constraint's index will serve it. But
+        # that index does satisfy IF NOT EXISTS, which older logs rely on.
         return op.if_not_exists and place is not None
     if op.if_not_exists:
         return True
@@ -336,7 +342,7 @@ def _refused(info: ConstraintInfo | IndexInfo, reason: str) -> ConstraintError:
     )
 
 
-# both
+# checks for both indexes and constraints
 
 
 def _check_spec(

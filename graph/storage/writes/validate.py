@@ -48,12 +48,13 @@ __all__ = ["check_connected", "check_outcome", "check_references", "dangling"]
 
 _NODE_DELETIONS = frozenset([DeleteNodes, NodeDeleted])
 _DELETIONS = _NODE_DELETIONS | {DeleteRelationships, RelationshipDeleted}
-# Irregular data has an operation for each name. The ids of many are looked up together.
+# The maximum number of ids to collect for one existence check. Irregular data has a small operation
+# for each name, so the ids of many operations are looked up together.
 _IDS_AT_ONCE_MAX = 1 << 18
 
 
 def check_outcome(root: IndexReads, write_set: WriteSet, partial: bool) -> Claims:
-    """Raise ``ConstraintError`` if a write set breaks a constraint, or leaves a relationship loose.
+    """Raise ``ConstraintError`` if a write set violates a constraint or deletes a connected node.
 
     ``partial`` is as for ``Root.apply``. Returns the unique keys that the write set takes.
     """
@@ -95,15 +96,16 @@ def check_references(root: IndexReads, steps: Sequence[Any]) -> None:
 
 
 class _Ids(Struct):
-    """The nodes, or the relationships, that exist for a step: stored or created before it."""
+    """Tracks the node or relationship ids that a step may use: stored, or created earlier."""
 
     what: str
     stored: Bitmap | RelationshipTable
     singles: set[int] = set()  # created one by one
     arrays: list[IntArray] = []  # created by operations
-    needed: list[IntArray] = []  # before anything was created, and not looked up yet
+    # Ids that were referenced before any creation, which ``finish`` looks up together.
+    needed: list[IntArray] = []
     _needed_count: int = 0
-    _members: set[int] | None = None  # of the first ``_entered`` arrays
+    _members: set[int] | None = None  # the ids in the first ``_entered`` of ``arrays``
     _entered: int = 0
 
     def create_one(self, new: int) -> None:
@@ -140,7 +142,7 @@ class _Ids(Struct):
             self._needed_count += len(ids)
 
     def _need_created(self, ids: IntArray) -> None:
-        for array in self.arrays[-4:]:  # most often: the whole range created just before
+        for array in self.arrays[-4:]:  # fast path: the ids usually lie in a range just created
             low, high = array.item(0), array.item(-1)
             if len(ids) and high - low == len(array) - 1:
                 ids = ids[(ids < low) | (ids > high)]
@@ -204,7 +206,7 @@ def _ids_of(
 
 
 def dangling(root: IndexReads, write_set: WriteSet) -> tuple[int, ...]:
-    """The deleted nodes that have relationships, now that ``root`` has taken ``write_set``."""
+    """Return the deleted nodes that still have relationships after ``write_set`` was applied."""
     if _DELETIONS.isdisjoint(map(type, write_set.steps)):
         return root.dangling
     gone = _ids_of(write_set.operations, DeleteNodes)
