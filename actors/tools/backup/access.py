@@ -1,6 +1,6 @@
-"""Sends a backup's denials, users and roles to a cluster, and says what became of them.
+"""Sends a backup's denials, users and roles to a cluster, and reports which were restored.
 
-The cluster's leader decides (``auth/restored_access.py``).
+The cluster's leader decides what to restore (``auth/restored_access.py``).
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ __all__ = ["SavedAccess"]
 
 
 class _OlderServer(BackupRefused):
-    """A server does not know the step ACCESS."""
+    """A server is too old to support ``RESTORE DATABASE ACCESS``."""
 
 
 class SavedAccess:
@@ -38,7 +38,8 @@ class SavedAccess:
         self._cluster_id = (manifest or contents.head).cluster_id
         self._run = run
         self._with_users = with_users
-        self._elsewhere: dict[str, list[str]] = {}  # the names in further groups, by UUID
+        # Maps a graph's UUID to the names of its databases in groups other than the first.
+        self._elsewhere: dict[str, list[str]] = {}
         self.has_changed = False
         try:
             self._saved = decode_access(manifest.access) if manifest else Users()
@@ -48,14 +49,17 @@ class SavedAccess:
         self.warnings: list[str] = []  # about data that was hidden and may now be readable
 
     def note_databases(self, present: DatabaseDirectory) -> None:
-        """Take the cluster's databases, so that copies of a graph are found in all groups."""
+        """Record the cluster's databases, so that copies of a graph are found in all groups."""
         self._elsewhere = {}
         for record in present:
             if record.group:
                 self._elsewhere.setdefault(record.uuid, []).append(record.name)
 
     def restore_denials(self, record: DatabaseRecord, name: str) -> None:
-        """Give the database ``name`` the denials of one of the backup, before it gets its graph."""
+        """Apply the denials of the saved database ``record`` to the cluster's database ``name``.
+
+        Call this before the graph is uploaded.
+        """
         record = self._guarded(record)
         denials = denials_on(self._saved, [record])
         try:
@@ -114,7 +118,7 @@ class SavedAccess:
             )
 
     def _guarded(self, record: DatabaseRecord) -> DatabaseRecord:
-        """The database whose privileges hold for one of the backup. A branch has its parent's."""
+        """The database whose privileges apply to ``record``: itself, or a branch's parent."""
         return (self._manifest.parent if self._manifest else None) or record
 
     def _send(
@@ -123,7 +127,9 @@ class SavedAccess:
         saved = encode_access(users) if self._manifest else ""
         uuids = {name: one.uuid for one in targets for name in self._elsewhere.get(one.uuid, ())}
         request = AccessRequest(self._cluster_id, saved, tuple(targets.items()), with_users, uuids)
-        for _ in range(2):  # a new leader can only say that it was done, and it may be repeated
+        # After a change of leader, the answer may be only "done", without a report. The request is
+        # safe to repeat, so it is sent once more.
+        for _ in range(2):
             values = {"access": json.encode(request)}
             try:
                 ((result,),) = self._run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)

@@ -101,7 +101,7 @@ def _overview(heads: Heads[BackupHead]) -> str:
 
 
 def only_in_older_backups(location: Location, names: Sequence[str]) -> Iterator[str]:
-    """Sentences about the databases, users and branches that the newest of these backups lacks."""
+    """Yield messages that name the databases, users and branches found only in older backups."""
     outlines, seen = backup_outlines(location).readable, set[str]()
     for name in filter(outlines.__contains__, reversed(names)):
         things = {f"the database {record.name}" for record in outlines[name].directory}
@@ -114,7 +114,7 @@ def only_in_older_backups(location: Location, names: Sequence[str]) -> Iterator[
 
 
 def _with_group(location: Location, names: Sequence[str], group: int) -> list[str]:
-    """These backups without those that lack a further group. Unreadable ones stay."""
+    """Filter ``names`` to the backups that contain ``group`` or cannot be read."""
     outlines = backup_outlines(location).readable if group else {}
     return [name for name in names if name not in outlines or outlines[name].log_of(group)]
 
@@ -123,7 +123,9 @@ def _with_group(location: Location, names: Sequence[str], group: int) -> list[st
 def last_state_of_group(
     location: Location, names: Sequence[str], group: int, moment: datetime | None = None
 ) -> Iterator[tuple[SavedBackup, datetime]]:
-    """One group's databases at a moment, or else at the end of its archive; and that time.
+    """Yield a backup of one group's databases as of ``moment``, and the time of that state.
+
+    Without ``moment``, the group's archived log is replayed to its end.
 
     No other group's log is read. The state has branches if the group's last backup has them.
     """
@@ -135,7 +137,7 @@ def last_state_of_group(
     choice = RestoreChoice(branches=bool(manifest and manifest.holds.branches))
     end = moment or latest_moment(folder, names, choice, group)
     plans = _plans(folder, names, end) if end else [_plan_without_log(folder, names[-1], group)]
-    # The server that has made a backup may have been behind.
+    # Without a log, use the backup's time, minus the maximum lag of the server that made it.
     end = end or plans[0].made - timedelta(seconds=READ_STALENESS_SECONDS_MAX)
     with temporary_file() as file:
         _write_by_any(folder, plans, end, choice, file)
@@ -164,9 +166,9 @@ def latest_moments(
 def latest_moment(
     location: Location, names: Sequence[str], choice: RestoreChoice, group: int = FIRST_GROUP
 ) -> datetime | None:
-    """The end of the log after these backups; None if the newest backup is later than that.
+    """The time at which the archived log of these backups ends; None if a backup is newer.
 
-    It is refused if a lost or damaged log file hides later transactions.
+    Raises ``BackupRefused`` if a lost or damaged log file hides later transactions.
     """
     logs, outlines = log_heads(location), backup_outlines(location).readable
     chains = [one for one in chains_of(logs.readable.items()) if one.backups.keys() & names]
@@ -176,7 +178,8 @@ def latest_moment(
     if (newest := outlines.get(names[-1])) is not None:
         made = datetime.fromisoformat(newest.head.created).replace(tzinfo=UTC)
         manifest, (cluster_id, index) = newest.manifest, newest.log_of(group) or ("", 0)
-        # A server that was behind may have made it, and a single run may have left things out.
+        # Prefer the log to a newer backup if a lagging server made that backup, or if the backup
+        # lacks the requested users or branches.
         if chain and manifest and cluster_id == chain.cluster_id:
             lacks = choice.users > manifest.holds.users or choice.branches > manifest.holds.branches
             if names[-1] not in chain.backups and (lacks or index <= chain.last):
@@ -205,7 +208,7 @@ def state_at(
     report: Callable[[str], None],
     ends: Mapping[int, datetime] | None = None,
 ) -> Iterator[SavedBackup]:
-    """The state of a moment as a backup, from the newest usable one before it and the log.
+    """Yield a backup as of ``moment``, by replaying the log on the newest usable earlier backup.
 
     With ``ends`` from ``latest_moments``, each group is brought to the end of its own log.
     """
@@ -231,7 +234,7 @@ def state_at(
 def _add_groups(
     file: Path, further: Sequence[int], write_group: Callable[[int, Path], None], only: str
 ) -> None:
-    """Replace the first group's part in ``file`` by the backup of all groups."""
+    """Replace ``file``, a backup of only the first group, with the joined backup of all groups."""
     parts, errors = {}, {}
     with ExitStack() as files:
         for group in (FIRST_GROUP, *further):
@@ -278,7 +281,7 @@ def _write_by_any(
     choice: RestoreChoice,
     file: Path,
 ) -> list[str]:
-    """Write the state of a moment by the first plan that works, and return what to report."""
+    """Try the plans in order to write the state at ``moment``. Returns messages for the user."""
     used, errors = "", []
     for plan in plans:
         try:
@@ -297,7 +300,7 @@ def _write_by_any(
 def _write_state(
     location: Location, plan: RestorePlan, moment: datetime, choice: RestoreChoice, file: Path
 ) -> tuple[int, bool]:
-    """Write the state of a moment to a file; return its log index, and if it has all branches."""
+    """Write the state at ``moment`` to a file. Returns (log index, has all branches)."""
     with opened_saved(location, plan.backup) as saved, Scratch(for_writes=True) as scratch:
         check_holds(saved, choice)
         replica = replay(location, plan, saved, moment, scratch, branches=choice.branches)

@@ -1,6 +1,7 @@
 """Writes and checks one backup file on this machine.
 
-A backup is written beside its place, synced, checked as a whole, and only then renamed.
+A backup is written to a temporary file in the target directory, synced, verified, and only then
+renamed.
 """
 
 from __future__ import annotations
@@ -37,10 +38,11 @@ __all__ = [
 ]
 
 FILE_MODE = 0o600
-# The head of a backup or log file is shorter.
+# An upper bound on the size of the header of a backup or log file.
 HEAD_BYTES_MAX = 4096
 
-ShowProgress = Callable[[int, int], None]  # bytes so far, bytes in all (0: not known)
+# Called with the bytes transferred so far and the total bytes, which is 0 if unknown.
+ShowProgress = Callable[[int, int], None]
 
 
 class BackupRefused(RayftError):
@@ -96,7 +98,7 @@ def receive_backup(
 
 @contextmanager
 def temporary_file() -> Iterator[Path]:
-    """A path for a backup on its way. An ``OSError`` in the block becomes ``BackupRefused``."""
+    """Yield a temporary path for a backup. An ``OSError`` meanwhile becomes ``BackupRefused``."""
     try:
         with tempfile.TemporaryDirectory(prefix="rayft-") as folder:
             yield Path(folder) / "graph.backup"
@@ -156,7 +158,7 @@ def _reader(file: BinaryIO, size: int) -> FileReader:
 
 @contextmanager
 def damage_refused(name: str) -> Iterator[None]:
-    """Raise a ``CorruptionError`` of the block as ``BackupRefused``, about the backup ``name``."""
+    """Convert a ``CorruptionError`` in the ``with`` body to ``BackupRefused`` about ``name``."""
     try:
         yield
     except CorruptionError as error:

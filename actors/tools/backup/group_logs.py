@@ -1,4 +1,4 @@
-"""The archived logs of a cluster's further groups, each in a subfolder ``group_N``.
+"""Archives the log of each Raft group other than the first, in a subfolder ``group_N``.
 
 All logs continue from the same backups, whose manifests have an index for each group.
 """
@@ -29,7 +29,7 @@ def with_log_of(location: Location, group: int) -> Location:
 
 
 def of_group(group: int, text: str) -> str:
-    """A message that names its group, unless that is the first."""
+    """Prefix a message with the group's number, except for the first group."""
     return f"group {group}: {text.replace(f'Group {group}: ', '')}" if group else text
 
 
@@ -107,7 +107,7 @@ class ClusterArchiver(LogArchiver):
     def turn(self) -> None:
         super().turn()
         with self._further_lock:
-            with suppress(BackupRefused):  # the archivers report a cluster that is away
+            with suppress(BackupRefused):  # the archivers report an unreachable cluster
                 known, groups = self._further, list(self._further_groups())
                 self._further = {group: known.get(group) or self._add(group) for group in groups}
                 for group in known.keys() - groups:

@@ -38,7 +38,7 @@ KNOWN_MAX = 400_000
 
 
 class IncrementalBackup:
-    """One backup into the folder of ``lease``. ``report`` is told of damaged packs.
+    """Makes one backup in the folder of ``lease``. Damaged packs are reported to ``report``.
 
     Raises ``BackupRefused``.
     """
@@ -69,7 +69,7 @@ class IncrementalBackup:
 
     @property
     def known(self) -> bytes:
-        """The parameter ``$known`` for BACKUP DATABASE."""
+        """The names of blocks that the server need not send: ``$known`` of BACKUP DATABASE."""
         return b"".join(islice(self._stored, KNOWN_MAX))
 
     def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:

@@ -4,9 +4,10 @@ Each group sends a *part*: a backup of the databases that it holds, as of one in
 The first group is asked last. It says which databases there are, with their names and denials, so
 no denial is older than the data that it guards.
 
-The outlines of all parts are read before any graph. A database that has moved between two instants
-is in two parts or in none. In the first case the copy with more moves counts, and in the second
-all groups are asked again.
+The outlines (header, directory and manifest) of all parts are read before any graph. The parts are
+taken at different times, so a database that moves between groups may be in two parts or in none. If
+it is in two, the copy with the higher move count is used. If it is in none, all groups are asked
+again.
 """
 
 from __future__ import annotations
@@ -35,7 +36,8 @@ from rayft.actors.tools.backup.files import BackupRefused, damage_refused, tempo
 
 __all__ = ["GroupBackup", "GroupMissing", "GroupUnavailable", "cluster_rows", "join"]
 
-# A moving database is in no group for less than a second, unless a leader fails just then.
+# The retries while a database moves between groups. It belongs to no group for less than a second,
+# unless a leader fails during the move.
 ATTEMPTS_MAX = 60
 PAUSE_SECONDS = 0.5
 _ANSWER = "the server's answer"
@@ -45,11 +47,11 @@ Begin = Callable[[int, dict[str, Any]], AbstractContextManager[Iterable[bytes]]]
 
 
 class _Unsettled(BackupRefused):
-    """The parts are inconsistent with each other, but a retry may succeed."""
+    """The groups' backups are inconsistent with each other, but a retry may succeed."""
 
 
 class GroupMissing(_Unsettled):
-    """A database is in a group of which there is no part."""
+    """A database belongs to a group whose backup is missing."""
 
     def __init__(self, record: DatabaseRecord) -> None:
         super().__init__(f"the database {record.name} is in group {record.group}")
@@ -57,11 +59,11 @@ class GroupMissing(_Unsettled):
 
 
 class GroupUnavailable(BackupRefused):
-    """A further group has not begun its part. A ``Begin`` raises this."""
+    """Raised by a ``Begin`` function if a group other than the first cannot start its backup."""
 
 
 class GroupBackup:
-    """One group's backup, of which only the outline has been read. Raises ``CorruptionError``."""
+    """One group's backup, read up to the start of its graphs. Raises ``CorruptionError``."""
 
     def __init__(self, rows: Iterable[bytes]) -> None:
         outline, self.pieces = read_pieces(read_in_order(rows))
@@ -128,7 +130,11 @@ def _check_first_is_newest(parts: Mapping[int, GroupBackup]) -> None:
 
 
 def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
-    """Only a database that was dropped meanwhile, and has no successor, may be left out."""
+    """Raise if a group has saved a database that the first group does not list.
+
+    That is allowed only if the database was dropped meanwhile, and no replacement of the same name
+    is missing from the backup.
+    """
     first = parts[FIRST_GROUP].directory
     for group, part in parts.items():
         for record in part.saved if group else ():
@@ -183,7 +189,7 @@ def join(
 
 
 def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> DatabaseRecord | None:
-    """A database's record in the part that counts; None if its group does not know it."""
+    """The record of a database's newest saved copy; None if its group does not know it."""
 
     def newest(directories: Iterable[DatabaseDirectory]) -> DatabaseRecord | None:
         found = filter(None, (one.numbered(listed.number) for one in directories))
@@ -197,7 +203,8 @@ def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> Da
     if there is None and holder.catalog.version > parts[FIRST_GROUP].directory.catalog.version:
         return None  # the database was dropped after the end of the first group's archived log
     saved = newest(part.saved for part in parts.values())
-    if there is not None and there.group == placed.group:  # an earlier copy would lack writes
+    # A copy that was saved before the last move would lack writes.
+    if there is not None and there.group == placed.group:
         saved = saved if saved is not None and saved.move_count >= there.move_count else None
     if saved is None and (there is not None or placed.move_count):
         raise _Unsettled(

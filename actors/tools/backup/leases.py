@@ -3,12 +3,12 @@
 Each of them first writes what it intends to do, and then reads what the others intend. So of two
 that begin at once, at least one sees the other. Nobody waits:
 
-* A backup takes another name if its own is claimed, and does not rely on files that are doomed.
+* A backup picks another name if its own is claimed, and uses no files marked for deletion.
 * Pruning deletes nothing while another lease is alive.
 
-A lease outlives a crash by ``LIFE_SECONDS``. Its holder gives up after half of that time without a
-renewal, so the clocks of two hosts may differ by the other half. An empty lease has ended: that
-is how it is given up where files cannot be deleted.
+A lease expires ``LIFE_SECONDS`` after its last renewal. Its holder aborts after half of that time
+without a renewal, so the clocks of two hosts may differ by the other half. Where files cannot be
+deleted, a lease is released by emptying its file.
 """
 
 from __future__ import annotations
@@ -69,8 +69,9 @@ class Lease:
             self._announce(self._intent)
 
     def claim_name(self, moment: datetime) -> str:
-        """A name for a backup of ``moment`` or just after it, which nobody else has or takes."""
-        # An earlier backup may have had to take a later name, and this one must sort behind it.
+        """Reserve an unused backup name whose timestamp is ``moment`` or slightly later."""
+        # An earlier backup may have been given a timestamp in the future. The new name must sort
+        # after it.
         taken = map(made_at, self.location.names())
         moment = max([moment, *(one for one in taken if one - moment < _AHEAD_MAX)])
         while True:
@@ -121,6 +122,6 @@ class Lease:
             except msgspec.DecodeError:
                 raise BackupRefused(f"{location.describe(name)} is damaged. Delete it") from None
             except BackupRefused:
-                if name in location.sizes():  # otherwise its holder has just ended
+                if name in location.sizes():  # otherwise the lease was just released
                     raise
         return others

@@ -36,7 +36,7 @@ Head = TypeVar("Head")
 
 @dataclass(frozen=True, slots=True)
 class Heads(Generic[Head]):
-    """The heads of files by name, the oldest first; and why the others cannot be read."""
+    """File headers by file name, the oldest first, and an error text for each unreadable file."""
 
     readable: dict[str, Head]
     unreadable: dict[str, str]
@@ -95,7 +95,7 @@ def _read_heads(
                     heads.unreadable[name] = f"{name} is damaged: {error.message}"
                 except BackupRefused as error:
                     heads.unreadable[name] = str(error)
-                    location.names()  # raises if the whole location is away
+                    location.names()  # raises if the whole location is unreachable
         finally:
             pool.shutdown(cancel_futures=True)
     return heads

@@ -44,10 +44,10 @@ class Location(Protocol):
         """Write a backup, and check it. ``rows``: see ``receive_backup``."""
 
     def local_copy(self, name: str) -> AbstractContextManager[Path]:
-        """Provide a backup as a file on this machine for the length of a ``with`` block."""
+        """Provide a backup as a local file for the duration of a ``with`` block."""
 
     def write(self, name: str, data: bytes) -> None:
-        """Write a file whole, or not at all. It may replace one, or be in a new subfolder."""
+        """Write a file atomically. Replaces an existing file, and creates a missing subfolder."""
 
     def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
         """Read a file, or at most ``size`` bytes of it from ``offset`` on."""
@@ -57,12 +57,12 @@ class Location(Protocol):
 
 
 def location_of(text: str) -> Location:
-    """The folder at a path or URL. Raises ``BackupRefused``: the URL cannot be used."""
+    """The folder at a path or URL. Raises ``BackupRefused`` if the URL cannot be used."""
     return RemoteFolder(text) if "://" in text else _LocalDirectory(Path(text).expanduser())
 
 
 def resolve(text: str) -> tuple[Location, str]:
-    """The folder that a user's path or URL means, and the file in it; no name: the folder itself.
+    """Split a user's path or URL into a folder and a file name, which is empty for a folder.
 
     An existing file or folder is used as such, and a slash at the end means a folder. Otherwise a
     path means a file, and so does a URL that ends with ``.backup``. Raises ``BackupRefused``.

@@ -1,15 +1,17 @@
-"""The archive of the log beside the backups: how ``rayft backup --every`` keeps it.
+"""Archives the Raft log next to the backups, for ``rayft backup --every``.
 
 ``LogArchiver`` asks the cluster's leader for the committed entries after those that it has, and
 adds them to the newest log file. That file is written anew each time, until it is large enough or a
 backup is made; then another one begins. All servers have the same entries at the same indexes, so
 another leader, or another start of the command, goes on without a gap.
 
-A backup and the log after it belong together. The backup is made at a server that has applied what
-is archived by then, and the next log file names it (``LogHead.backup``). If entries are gone before
-they were archived, the chain ends, and the next one begins with a new backup (``wants_backup``). A
-reset of a database asks for a backup, too: it replays only on one that is older than its state. So
-do a restore and the arrival from another group, which replay only on one from before the upload.
+A backup is made on a server that has applied all entries archived so far, and the next log file
+names the backup (``LogHead.backup``). If the servers discard entries before they are archived, the
+chain of log files ends, and the next chain needs a new backup (``wants_backup``).
+
+Three operations also request a new backup, because not every backup can replay them. A reset of a
+database needs a backup that is older than the state it returns to. A restore, and a move from
+another group, need a backup from before their upload began.
 
 Changes of users and roles are archived, since they hold denials. The hashes of passwords are
 blanked unless the schedule saves users.
@@ -72,9 +74,9 @@ class AnswerOfLog:
     entries: bytes | None
 
 
-# (after, archived, archived_ms) to the answer; raises ``BackupRefused``.
+# Runs ``BACKUP LOG`` with the arguments (after, archived, archived_ms). Raises ``BackupRefused``.
 AskLog = Callable[[int, int, int], AnswerOfLog]
-# Wraps the work of a thread.
+# A wrapper that is given a thread's main function, and runs it.
 Scope = Callable[[Callable[[], None]], None]
 
 
@@ -104,9 +106,10 @@ class LogArchiver:
         self._fresh: list[Entry] = []  # not written yet
         self._trouble = ""
         self._latest_ms = 0  # when the last entry that is archived was proposed
-        # Whether the cluster has answered, and no chain has begun, since the last backup began.
+        # Whether the archived log continues from the backup in progress: the cluster answered when
+        # that backup began, and no new chain of log files has begun since.
         self._connects = False
-        self._unconnected = False  # the newest backup is not part of the chain
+        self._unconnected = False  # the archived log does not continue from the newest backup
         self._reset_index = 0  # the index of the newest entry that has reset or restored a database
         self.wants_backup = False  # nothing can be restored from this log until a backup exists
 
@@ -128,7 +131,9 @@ class LogArchiver:
                 self.turn()
             self.turn()  # archive the last entries
             with self._lock, suppress(BackupRefused):
-                self._ask(-1, self.archived, self._latest_ms)  # so that no erasure waits for more
+                # Report the final archived index, so that no erasure keeps waiting for the
+                # archiver.
+                self._ask(-1, self.archived, self._latest_ms)
 
         self._thread = threading.Thread(target=scope, args=(work,), name="log-archive", daemon=True)
         self._thread.start()
@@ -165,16 +170,16 @@ class LogArchiver:
             self.wants_backup |= self._unconnected or self._reset_index > self._written.backup_index
 
     def before_backup(self) -> None:
-        """Find out which cluster answers now, so that no backup joins another cluster's log."""
+        """Check which cluster answers now, so that no backup is linked to another cluster's log."""
         self.turn()
         with self._lock:
             self._connects = not self._trouble
 
     def backup_made(self, name: str, made: BackupHead) -> str:
-        """Let the log lead on from a new backup, made by a server that had applied ``archived``.
+        """Link the archived log to a new backup, made by a server that had applied ``archived``.
 
-        Returns the id of the log's cluster. It is empty if the log may not lead on from this
-        backup; another one is wanted then, as soon as the log is archived.
+        Returns the id of the log's cluster, or an empty string if the log cannot be linked to this
+        backup. In that case another backup is requested as soon as archiving works.
         """
         with self._lock:
             self.wants_backup = False
@@ -183,19 +188,22 @@ class LogArchiver:
                 return ""
             try:
                 self._write()
-                # Servers say it in UTC.
+                # Servers report the creation time in UTC.
                 created = datetime.fromisoformat(made.created).replace(tzinfo=UTC)
                 made_ms = int(created.timestamp() * 1000)
                 self._next_file(
                     replace(self._head, backup=name, backup_index=made.index, backup_ms=made_ms)
                 )
                 self._write(even_if_empty=True)
-            except BackupRefused as error:  # the next file will say it
+            except BackupRefused as error:  # the next log file will name the backup
                 self._report(f"the log is not archived at present: {error}")
             return self._written.cluster_id
 
     def backup_missed(self) -> None:
-        """Note that the new backup lacks this log's group. Another is wanted when that is back."""
+        """Record that the new backup lacks this log's group.
+
+        Another backup is requested when the group is reachable again.
+        """
         self.wants_backup, self._unconnected = False, bool(self._trouble)
 
     @property
@@ -204,7 +212,7 @@ class LogArchiver:
         return bool(self._trouble)
 
     def skip_backup(self) -> None:
-        """Do as ``before_backup`` for a log that is failing, without waiting for its leader."""
+        """Replaces ``before_backup`` while archiving fails, to avoid waiting for a leader."""
         self._connects = False
 
     # ----------------------------------------------------------------- following
@@ -289,7 +297,7 @@ class LogArchiver:
     def _write(self, *, even_if_empty: bool = False) -> None:
         """Write all completely received commands. If that fails, they stay buffered.
 
-        So the parts of a staged write set are in one file with their transaction.
+        Waiting for whole commands keeps a staged write set in the same file as its transaction.
         """
         end = whole_count(self._fresh)
         if not end and not even_if_empty:
@@ -316,7 +324,7 @@ def _needs_backup(payload: bytes) -> bool:
 
 
 def _without_passwords(entries: list[Entry]) -> list[Entry]:
-    """The entries of whole commands, with blank hashes. A hash may span two entries."""
+    """Blank the password hashes in the entries of complete commands. A hash may span entries."""
     entries, places = entries.copy(), []
     for place, entry in enumerate(entries):
         if entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND):

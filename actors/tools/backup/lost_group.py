@@ -1,4 +1,4 @@
-"""Gives a lost group up, and restores its databases into other groups: ``restore --lost_group``.
+"""Drops a lost group, and restores its databases into other groups: ``restore --lost_group``.
 
 The archive is replayed before anything changes. DROP GROUP ... FORCE then leaves each database
 empty and stopped in another group, with the option ``lostGroup``. It is started when its graph has
@@ -59,7 +59,8 @@ class GroupArchive(ExitStack):
     ) -> None:
         super().__init__()
         self._state_of = partial(last_state_of_group, location, names, moment=moment)
-        self._found: dict[int, list[_ArchivedDatabase]] = {}  # by the time of their creation
+        # Keyed by the database's creation time.
+        self._found: dict[int, list[_ArchivedDatabase]] = {}
         outlines = backup_outlines(location).readable
         groups = {one.number for name in outlines.keys() & names for one in outlines[name].groups}
         self._unread = groups - {group}
@@ -78,7 +79,8 @@ class GroupArchive(ExitStack):
     def find(self, present: DatabaseRecord) -> _ArchivedDatabase | None:
         """The newest state of one of the cluster's databases, which may have been renamed since."""
         found = self._newest(present)
-        # If its arrival was not archived, the log of the group that it has left has its graph.
+        # If the database's move into this group was not archived, look for its graph in the log of
+        # its previous group.
         while (found is None or found.has_left) and self._unread:
             with suppress(BackupRefused):
                 self._read(self._unread.pop())
@@ -94,9 +96,10 @@ class GroupArchive(ExitStack):
 def restore_lost_group(
     archive: GroupArchive, run: Run, report: Callable[[str], None], progress: ShowProgress
 ) -> None:
-    """Give the archive's group up, and restore its databases.
+    """Drop the lost group, and restore its databases from the archive.
 
-    Raises ``PartlyRestored``; or else ``BackupRefused`` or what ``run`` raises, before any change.
+    An error before the first change is raised as ``BackupRefused``, or as ``run`` raised it. A
+    later error is raised as ``PartlyRestored``.
     """
     group = archive.group
     before = {one.name: one for one in _databases(run) if group in (one.group, one.lost_group)}
@@ -125,7 +128,7 @@ def restore_lost_group(
             earlier = before.get(present.name, present)
             _restore(found, present, found.record if earlier.lost_group else earlier, run, progress)
             report(_described(found, present, group))
-    except Exception as error:  # whatever it is, the command must say that the group is gone
+    except Exception as error:  # after any error, the user must learn that the group is gone
         reason = ErrorText.from_error(error).reason
         problems.append(f"{reason}. Run the command again to restore the rest")
     if problems:
@@ -147,7 +150,7 @@ def _restore(
     run: Run,
     progress: ShowProgress,
 ) -> None:
-    """Upload a graph with its branches, and then give the database its ``former`` state."""
+    """Upload a graph with its branches, then restore the access mode and status of ``former``."""
 
     def alter(before: DatabaseRecord, **settings: object) -> DatabaseRecord:
         after = structs.replace(before, **settings)

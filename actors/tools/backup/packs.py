@@ -47,7 +47,7 @@ _FILE = re.compile(rf"({FOLDER}/\d{{8}}T\d{{6}}\.\d{{6}}-[0-9a-f]{{8}})\.(pack|i
 
 
 class RecordLocation(NamedTuple):
-    """Where the record of a block lies."""
+    """The position of a block's record in a pack file."""
 
     pack: str
     offset: int
@@ -67,8 +67,9 @@ class Packs:
         self._location = location
         self.places: dict[str, list[RecordLocation]] = {}  # by pack, the oldest first
         self.troubles: dict[str, str] = {}  # the known damage of each pack
-        self.unfinished: list[str] = []  # files that are being written, or were at a crash
-        self._copies: dict[bytes, list[RecordLocation]] = {}  # the best first
+        self.unfinished: list[str] = []  # partial files, still being written or left by a crash
+        # The copies of each block by its name, the preferred copy first.
+        self._copies: dict[bytes, list[RecordLocation]] = {}
         self._sizes: dict[str, int] = {}
         self._cold: set[str] = set()
         self._list()
@@ -114,7 +115,7 @@ class Packs:
             return []
 
     def _read_file(self, name: str, size: int | None = None) -> bytes:
-        """A file's bytes; none if it is missing, in cold storage, or was pruned meanwhile."""
+        """A file's bytes; empty if it is missing, in cold storage, or was pruned meanwhile."""
         try:
             return self._location.read(name, size) if name in self._sizes else b""
         except InColdStorage:
@@ -130,7 +131,9 @@ class Packs:
         return self._copies.get(name, ())
 
     def find_cold(self) -> None:
-        """Enter the packs into ``troubles`` that a bucket's rule has moved to cold storage."""
+        """Find the packs that the bucket has moved to cold storage, and add them to
+        ``troubles``.
+        """
         with ThreadPool(READS_AT_ONCE) as pool:
             list(pool.map(partial(self._read_file, size=1), self.places.keys() - self._cold))
         self.troubles |= dict.fromkeys(self._cold & self.places.keys(), COLD)
@@ -142,13 +145,13 @@ class Packs:
             self.troubles.setdefault(pack, "is damaged")
 
     def require(self, names: Iterable[bytes], backup: str) -> None:
-        """Raise unless the files with these blocks of ``backup`` are there. None is read."""
+        """Raise unless each named block is in an existing pack file. No pack is read."""
         for name in names:
             if not any(place.pack in self._sizes for place in self.copies(name)):
                 raise self._lost(name, backup)
 
     def read(self, names: Iterable[bytes], backup: str) -> Iterator[PackedBlock]:
-        """Yield these blocks of ``backup``, verified, in the order in which they lie."""
+        """Yield the named blocks of ``backup``, verified, in storage order."""
         names = list(names)
         self.require(names, backup)
         for place, block in self.read_places(self.copies(name)[0] for name in names):
@@ -199,7 +202,7 @@ class Packs:
 
 
 def _runs(places: Sequence[RecordLocation]) -> Iterator[list[RecordLocation]]:
-    """Group sorted places into those that one request fetches."""
+    """Group sorted block locations into runs that can each be fetched with one request."""
     run: list[RecordLocation] = []
     for place in places:
         if run and (
@@ -215,7 +218,7 @@ def _runs(places: Sequence[RecordLocation]) -> Iterator[list[RecordLocation]]:
 
 
 def _sound(place: RecordLocation, data: bytes, start: int) -> PackedBlock | None:
-    """The block at a place if it is sound. ``data`` are the pack's bytes from ``start`` on."""
+    """The block at ``place``, or None if damaged. ``data`` is the pack from offset ``start``."""
     with suppress(CorruptionError):
         offset = place.offset - start
         for block in split_records(data[offset : offset + place.length]):
@@ -238,7 +241,7 @@ class PackWriter:
         self._entries: list[bytes] = []
 
     def add(self, block: PackedBlock) -> None:
-        """Take a verified block. It is not stored before ``flush``."""
+        """Buffer a verified block. Call ``flush`` to make sure that it is stored."""
         self._data += block.record
         self._entries.append(_ENTRY.pack(block.name, len(block.record)))
         if len(self._data) >= PACK_BYTES:

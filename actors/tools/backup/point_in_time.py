@@ -1,8 +1,9 @@
 """Restoring databases to a moment: a backup, and the archived log after it (``log_archive.py``).
 
-The log files of a cluster are *chains*: each file goes on where those before it end. A backup that
-a chain continues from can be brought to any later moment of it. ``plan_restore`` finds the newest
-one from before the moment, and ``replay`` applies the log as a server does that starts.
+A cluster's log files form *chains*, in which each file continues where the previous ones end. A
+backup that a chain continues from can be rolled forward to any later moment in the chain.
+``plan_restore`` finds the newest backup from before the moment, and ``replay`` applies the log to
+it, as a server does at startup.
 
 The times in the log are those of the leaders' clocks, which differ a little, and may be set. So the
 log is cut where it fits best: most commands before the cut are from before the moment, and most
@@ -92,7 +93,7 @@ class Chain:
     cluster_id: str
     last: int
     files: list[tuple[str, LogHead]] = field(default_factory=list)
-    # By name: as of which log index, and when they were made.
+    # Maps each backup's name to its log index and creation time.
     backups: dict[str, tuple[int, datetime]] = field(default_factory=dict)
 
     @property
@@ -119,7 +120,7 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
             chains.append(chain)
         chain.files.append((name, head))
         chain.last = max(chain.last, head.last)
-        # Otherwise a log file is missing.
+        # Ignore a backup from before the chain's start: a log file in between is missing.
         if head.backup and head.backup_index >= chain.files[0][1].after:
             chain.backups[head.backup] = head.backup_index, _moment(head.backup_ms)
     return chains
@@ -141,7 +142,7 @@ def plan_restore(
 ) -> list[RestorePlan]:
     """Plans that restore ``moment``, the shortest first. ``names`` are the existing backups.
 
-    Raises ``BackupRefused``: there is none, and which moments can be restored.
+    If there is no plan, raises ``BackupRefused`` with the moments that can be restored.
     """
     plans: list[RestorePlan] = []
     for chain in chains:
@@ -166,7 +167,7 @@ def _up_to(files: list[tuple[str, LogHead]], moment: datetime) -> list[tuple[str
 
 
 def spans_text(chains: Sequence[Chain], names: Sequence[str]) -> str:
-    """Which moments the heads of the log files cover, as a sentence."""
+    """Describe for the user the time ranges that the log files cover, by their headers."""
     spans = []
     for chain in chains:
         made = [moment for name, (_, moment) in chain.backups.items() if name in names]
@@ -227,7 +228,7 @@ def replay(
 
 
 def has_changes(location: Location, files: Iterable[tuple[str, LogHead]], after: int) -> bool:
-    """Whether log files may have entries after an index, other than an idle cluster's."""
+    """Whether the log files may hold changes after index ``after``. Housekeeping is ignored."""
     idle = (
         log_commands.LogArchived
         | log_commands.DigestAsked
@@ -242,7 +243,7 @@ def has_changes(location: Location, files: Iterable[tuple[str, LogHead]], after:
 
 
 def _stage_earlier_parts(replica: Replica, location: Location, plan: RestorePlan) -> None:
-    """Stage the parts from before the backup, whose transaction may come after it."""
+    """Stage the parts of write sets logged before the backup. Their commit may come after it."""
     entries = _entries(location, plan.files[:1], 0)
     for command in CommandAssembler().of(entry for entry in entries if entry.index <= plan.after):
         if log_commands.class_of(command.payload) is log_commands.StagedPart:
@@ -282,5 +283,5 @@ def _moment(time_ms: int) -> datetime:
 
 
 def moment_text(moment: datetime) -> str:
-    """A moment as ``--until`` takes it, exact to the millisecond as the log's times are."""
+    """Format a time for ``--until``, with the millisecond precision of the log."""
     return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M:%S.%f}"[:-3].removesuffix(".000") + " UTC"

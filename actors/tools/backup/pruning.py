@@ -4,8 +4,8 @@ A pack is *doomed* if too little of it is needed, or if it is one of many small 
 that are needed are first copied to a new pack. So the packs take at most a third more than the
 backups need, and a crash at any point leaves only copies that the next pruning removes.
 
-A backup that is being made has no file yet that says what it needs. So nothing is deleted while
-another lease is alive, or if a backup has come since the needs were read (``leases.py``).
+A backup in progress has no file yet that lists its blocks. So nothing is deleted while another
+lease is alive, or if a new backup has appeared since the block lists were read (``leases.py``).
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ SMALL_PACKS_MAX = 8
 
 
 def prune(lease: Lease) -> bool:
-    """Prune the folder of a lease. Returns False if that was put off because others work there.
+    """Delete unused blocks in the lease's folder. Returns False if postponed for another writer.
 
-    Raises ``BackupRefused``, also if a backup cannot be read: nobody knows what that one needs.
+    Raises ``BackupRefused``, including when a backup is unreadable and its blocks are unknown.
     """
     location = lease.location
     if not location.sizes(FOLDER):
@@ -81,7 +81,7 @@ def _needs(location: Location, name: str) -> Iterable[bytes]:
 
 
 def _chosen(packs: Packs, needed: Collection[bytes]) -> list[str]:
-    """The packs that are worth emptying."""
+    """The packs to compact: those with too few needed blocks, and small ones if there are many."""
     chosen, small = [], []
     for pack, places in packs.places.items():
         size = sum(place.length for place in places)
@@ -97,7 +97,10 @@ def _chosen(packs: Packs, needed: Collection[bytes]) -> list[str]:
 
 
 def _empty(packs: Packs, chosen: list[str], needed: Collection[bytes], lease: Lease) -> list[str]:
-    """Give the needed blocks of the chosen packs a sound copy elsewhere; return the empty packs."""
+    """Ensure that each needed block of the chosen packs has an intact copy in another pack.
+
+    Returns the packs that can now be deleted.
+    """
     own = {place for pack in chosen for place in packs.places[pack] if place.name in needed}
     unsafe = {place.name for place in own}
     others = {copy for name in unsafe for copy in packs.copies(name) if copy.pack not in chosen}

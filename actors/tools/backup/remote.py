@@ -43,7 +43,7 @@ __all__ = ["RemoteFolder"]
 
 # The connection limit stays below OpenSSH's limit of ten concurrent login attempts.
 CONNECTIONS_MAX = 4
-# paramiko would wait without end.
+# Without these timeouts, paramiko would wait forever.
 SFTP_CONNECT_SECONDS_MAX = 20.0
 SFTP_ANSWER_SECONDS_MAX = 60.0
 
@@ -72,12 +72,12 @@ class RemoteFolder:
     def __init__(self, url: str) -> None:
         self._connections = _Connections(url)
         self._is_folder = url.endswith("/")
-        # A query may hold a signature.
+        # Hide the password, and the URL's query string, which may hold a signature.
         self._shown = _PASSWORD.sub(r"\1:***@", url).partition("?")[0].rstrip("/")
         self._path = self._connections.path
 
     def resolve(self) -> tuple[RemoteFolder, str]:
-        """This folder and no name; or, if the URL means a file, its folder and its name."""
+        """Split the URL into (folder, file name). The name is empty if the URL is a folder."""
         path, slash, name = self._path.rpartition("/")
         if self._is_folder or not slash or not name:
             return self, ""
@@ -119,7 +119,7 @@ class RemoteFolder:
                 == "NoSuchBucket"
             ):
                 raise
-            return []  # the first file makes the folder
+            return []  # the folder is created when its first file is written
 
     def exists(self, name: str) -> bool:
         paths = self._paths(name)
@@ -178,7 +178,7 @@ class RemoteFolder:
         self._call(name, delete)
 
     def _paths(self, name: str) -> list[str]:
-        """Where a file may be, its own path first."""
+        """The paths to try for a file: its own, and on SFTP also ``NAME.replaced``."""
         path = f"{self._path}/{name}"
         return [path, path + _REPLACED] if self._connections.is_sftp else [path]
 
@@ -204,7 +204,7 @@ class RemoteFolder:
                 yield part
                 files.cp_file(part, final)
             finally:
-                with suppress(Exception):  # a policy may forbid it
+                with suppress(Exception):  # the bucket's policy may forbid deleting
                     files.rm_file(part)
             return
         if _is_object_store(files):
@@ -217,7 +217,7 @@ class RemoteFolder:
             return
         files.makedirs(final.rpartition("/")[0] or "/", exist_ok=True)
         try:
-            if self._connections.is_sftp:  # only the owner may read it, as on this machine
+            if self._connections.is_sftp:  # restrict the file to its owner, as for local backups
                 # Some servers do not support file modes.
                 with files.ftp.open(part, "wb") as file, suppress(OSError):
                     file.chmod(FILE_MODE)
@@ -233,7 +233,7 @@ class RemoteFolder:
             raise
 
     def _call(self, name: str, action: Callable[[Any], T]) -> T:
-        """Run ``action`` with a file system of fsspec. Each library has errors of its own."""
+        """Run ``action`` on an fsspec file system, and convert any error to ``BackupRefused``."""
         try:
             return self._connections.call(action)
         except BackupRefused:
@@ -249,7 +249,7 @@ class RemoteFolder:
 
 
 class _Connections:
-    """The file systems of fsspec for one URL. They are made when they are needed."""
+    """A pool of fsspec file systems for one URL, which are created on demand."""
 
     def __init__(self, url: str) -> None:
         self._scheme = url.partition("://")[0]
@@ -332,7 +332,7 @@ class _Connections:
         return files
 
     def reason(self, error: Exception) -> str:
-        """The text of a library's error, which may repeat the URL."""
+        """The text of a library's error, with the password masked if the text contains the URL."""
         silent = (
             "the request timed out" if isinstance(error, TimeoutError) else type(error).__name__
         )
@@ -341,13 +341,14 @@ class _Connections:
 
 
 def _rename_by_sftp(client: Any, source: str, target: str) -> None:
-    """Give a file the name of another one, which may exist."""
+    """Rename ``source`` to ``target``, replacing ``target`` if it exists."""
     try:
         client.posix_rename(source, target)
         return
     except TimeoutError:
         raise
-    except OSError:  # the server lacks this extension, or the plain way will fail, too
+    except OSError:
+        # Either the server lacks POSIX rename, or the plain rename below raises the error again.
         pass
     aside = target + _REPLACED
     with suppress(FileNotFoundError):
@@ -361,7 +362,10 @@ def _rename_by_sftp(client: Any, source: str, target: str) -> None:
 
 
 def _read_range(start: int, end: int | None, files: Any, path: str) -> bytes:
-    """Read a part of a file. Object stores refuse a range behind the end, as of an empty object."""
+    """Read a byte range of a file, or no bytes if the range begins at or after the file's end.
+
+    Object stores raise an error in that case, for example for an empty object.
+    """
     try:
         return bytes(files.cat_file(path, start=start, end=end))
     except OSError:
@@ -372,7 +376,7 @@ def _read_range(start: int, end: int | None, files: Any, path: str) -> bytes:
 
 
 def _read_ahead(start: int, end: int | None, files: Any, path: str) -> bytes:
-    """Read a part of a file by SFTP. fsspec would wait for one small piece after the other."""
+    """Read a byte range by SFTP with prefetching. fsspec would make one small read at a time."""
     with files.ftp.open(path, "rb") as file:
         size = files.ftp.stat(path).st_size
         end = size if end is None else min(end, size)
@@ -383,7 +387,7 @@ def _read_ahead(start: int, end: int | None, files: Any, path: str) -> bytes:
 
 
 def _is_object_store(files: Any) -> bool:
-    """fsspec's clients of object stores are its asynchronous ones."""
+    """Whether a file system is an object store. In fsspec, those are the asynchronous ones."""
     return bool(files.async_impl)
 
 
@@ -402,5 +406,6 @@ def _kind(files: Any, path: str) -> str:
     """Either "file" or "directory"; empty if nothing is known to be there."""
     try:
         return str(files.info(path)["type"])
-    except (FileNotFoundError, PermissionError):  # a policy may allow only what is below a folder
+    except (FileNotFoundError, PermissionError):
+        # A bucket policy may allow access to a folder's contents, but not to the folder itself.
         return ""

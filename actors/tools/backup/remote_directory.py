@@ -34,12 +34,12 @@ Run = Callable[[str, str, dict[str, Any]], Sequence[Any]]
 
 SET_FALLBACK: Final = "ALTER DATABASE neo4j SET OPTION fallback true"
 NAMES_SHOWN_MAX: Final = 10
-# How an earlier release refuses a statement that it does not have.
+# The error codes with which an earlier release rejects a statement that it does not support.
 UNKNOWN_STATEMENT: Final = (codes.STATEMENT_SYNTAX_ERROR, codes.UNSUPPORTED_COMMAND)
 
 
 def system_of(group: int) -> str:
-    """The database of a session whose commands about servers and logs go to one group."""
+    """The database name that routes a session's commands about servers and logs to ``group``."""
     return f"{SYSTEM_DATABASE}@{group}" if group else SYSTEM_DATABASE
 
 
@@ -54,7 +54,7 @@ def further_groups(session: Session) -> list[int]:
 
 
 def read_directory(run: Run) -> DatabaseDirectory:
-    """The databases that SHOW DATABASES lists. Their numbers are not those of the servers.
+    """Read the databases with SHOW DATABASES. They are numbered here, not as on the servers.
 
     ``run`` must return records with keys. Earlier releases lack some of the columns.
     """
@@ -86,7 +86,7 @@ def read_directory(run: Run) -> DatabaseDirectory:
 
 
 def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Iterator[str]:
-    """The statements that give the database ``$name`` other settings, apart from its aliases."""
+    """The statements that change ``$name`` from ``present`` to ``wanted``, except for aliases."""
     if wanted.language != present.language:
         yield f"ALTER DATABASE $name SET DEFAULT LANGUAGE CYPHER {wanted.language:d}"
     for option, has, wants in (
@@ -101,7 +101,8 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
         yield f"ALTER DATABASE $name SET OPTION nestedProperties {wanted.nested_properties}"
     if wanted.dialect in DIALECTS and wanted.dialect != present.dialect:
         yield f"ALTER DATABASE $name SET OPTION dialect '{wanted.dialect}'"
-    if present.capture == OFF and wanted.capture in set(MODES) - {OFF}:  # a consumer may need it
+    # Change capture is only ever switched on here, because a consumer may depend on it.
+    if present.capture == OFF and wanted.capture in set(MODES) - {OFF}:
         yield f"ALTER DATABASE $name SET OPTION txLogEnrichment '{wanted.capture}'"
     if wanted.read_only != present.read_only:
         yield f"ALTER DATABASE $name SET ACCESS READ {'ONLY' if wanted.read_only else 'WRITE'}"
@@ -110,11 +111,13 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
 
 
 def alias_statement(present: DatabaseDirectory, alias: str) -> str:
-    """The statement that makes ``$alias`` stand for ``$name``. To replace an alias takes longer."""
+    """The statement that points ``$alias`` at ``$name``; OR REPLACE, being slower, only if
+    needed.
+    """
     return f"CREATE {'OR REPLACE ' if present.named(alias) else ''}ALIAS $alias FOR DATABASE $name"
 
 
 def listed(names: Sequence[str]) -> str:
-    """Some names for a message, and how many more there are."""
+    """Join the first few names for a message, and append "and N more" for the rest."""
     more = len(names) - NAMES_SHOWN_MAX
     return ", ".join(names[:NAMES_SHOWN_MAX]) + (f" and {more:,} more" if more > 0 else "")

@@ -3,9 +3,9 @@
 It keeps branches only on request. A branch that begins in a state from before the backup cannot be
 rebuilt; it is left out and named, so that it does not stand in the way of the databases.
 
-Of a cluster with several groups, it replays one, and writes that group's part (``joining.py``). The
-part also has the last state of each database that has left, since the log of the next group may
-end before its arrival.
+In a cluster with several groups, one group is replayed, and the result is that group's part of the
+backup (``joining.py``). The part also has the last state of each database that moved to another
+group, because the log of the destination may end before the database arrives.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ __all__ = ["ReplayedBackup"]
 class ReplayedBackup(Replica):
     """The databases of a backup, loaded into ``scratch``. Raises ``BackupRefused``.
 
-    If the backup has several groups, ``cluster_id`` is that of one group's log.
+    If the backup has several groups, ``cluster_id`` selects one by the id in its log.
     """
 
     has_branches = False
@@ -63,7 +63,8 @@ class ReplayedBackup(Replica):
         self._keeps_branches = bool(branches and manifest and manifest.holds.branches)
         # The branches that the log creates and the replay omits, by number.
         self.omitted_branches: dict[int, str] = {}
-        self._departed: dict[int, dict[DatabaseRecord, Root]] = {}  # each with its branches
+        # The last graphs of each database that moved to another group, and of its branches.
+        self._departed: dict[int, dict[DatabaseRecord, Root]] = {}
         state = next((one for one in contents.groups if one.cluster_id == cluster_id), None)
         held = [one for one in directory if state is None or one.group == state.number]
         records = graph_records(held, manifest if branches else None)
@@ -76,7 +77,8 @@ class ReplayedBackup(Replica):
         if state is not None:
             self.format, directory = formats.GROUPS, state.own_directory(directory)
             records = [*directory, *(one for one in records if one.is_branch)]
-        # These had left or were dropped by the end of the backup, which therefore lacks them.
+        # These databases had moved away or were dropped before the backup ended, so it lacks their
+        # graphs.
         lacking = [r.number for r in records if r.number not in roots]
         listed = sorted((one for one in records if one.number >= 0), key=lambda one: one.number)
         self.databases.restore(directory.with_records(listed), roots, suspended=lacking)
@@ -84,7 +86,7 @@ class ReplayedBackup(Replica):
         if manifest:
             self.users = decode_access(manifest.access)
         self.applied_index = (state or contents.head).index
-        self.begin_pasts()  # a reset in the log names an earlier state
+        self.begin_pasts()  # keep past states, because a reset in the log refers to one
 
     def replay(self, entry: Entry) -> None:
         """Apply the next entry. Raises ``GraphError``."""
@@ -112,7 +114,7 @@ class ReplayedBackup(Replica):
                 kept[one.record] = one.view()
                 if one.base is not None:
                     kept[structs.replace(one.record, number=~one.record.number)] = one.base.view()
-        self.has_branches = self._keeps_branches  # a move brings all that they need
+        self.has_branches = self._keeps_branches  # a move carries all data that branches need
         super()._apply_move(command)
         self.has_branches = False
 

@@ -62,10 +62,11 @@ class PartlyRestored(RayftError):
 class RestoreChoice:
     """Which databases of a backup are restored, and how."""
 
-    only: str = ""  # one database of the backup; empty for all, and ``system`` for none
+    # The database to restore. An empty name selects all, and ``system`` selects none.
+    only: str = ""
     target: str = ""  # the name under which that database is restored
     replace: bool = False  # a database that is not empty may be overwritten
-    users: bool = False  # with roles and privileges
+    users: bool = False  # also restore users, roles and privileges
     branches: bool = False
 
 
@@ -87,8 +88,8 @@ def restore_backup(
 ) -> RestoreSummary:
     """Restore a backup.
 
-    Raises ``PartlyRestored``; or else ``BackupRefused`` or what ``run`` raises, and then no
-    database has changed, unless the outcome of the last statement is unknown.
+    An error after the first change is raised as ``PartlyRestored``. After ``BackupRefused`` or an
+    error of ``run``, no database has changed, unless the outcome of the last statement is unknown.
     """
     contents = backup.contents
     check_holds(backup, choice)
@@ -180,14 +181,15 @@ class _RestoreRun:
         self.is_whole = not (is_part or choice.only or choice.target)
         self._present = read_directory(run)
         self.access.note_databases(self._present)
-        # The names of the cluster's databases, by their names and aliases.
+        # Maps each name and alias in the cluster to the name of its database.
         self.existing = {name: each.name for each in self._present for name in each.names}
         self._branches: dict[int | None, list[DatabaseRecord]] = {}  # by parent
         for branch in contents.manifest.branches if contents.manifest and choice.branches else ():
             self._branches.setdefault(branch.parent, []).append(branch)
         self.done: list[str] = []
         self.created: list[str] = []
-        self.altered: dict[str, list[str]] = {}  # existing databases, by the option they were given
+        # For each option, the existing databases on which the restore has set it.
+        self.altered: dict[str, list[str]] = {}
         self.remarks: list[str] = []
 
     def check(self) -> None:
@@ -229,7 +231,9 @@ class _RestoreRun:
             self.done.append(name)
 
     def _set_options(self, record: DatabaseRecord, name: str) -> None:
-        """Set the options that triggers depend on before the graph arrives: they run at once."""
+        """Set the options that triggers depend on. Triggers run as soon as the graph is
+        restored.
+        """
         present = self._present.named(name)
         for option, wanted, has in (
             ("nestedProperties", record.nested_properties, present and present.nested_properties),
@@ -257,7 +261,9 @@ class _RestoreRun:
             self.access.restore_users({**others, **self.targets})
 
     def _keep_fallback(self) -> None:
-        """Let programs that have fallen back to the default database continue finding it."""
+        """Set the option ``fallback`` on the default database, if the saved cluster relied
+        on it.
+        """
         head = self._contents.head
         is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
         in_place = any(
@@ -287,7 +293,10 @@ class _RestoreRun:
         return has_some and (self.is_whole or name not in self.existing)
 
     def _aliases(self, record: DatabaseRecord, name: str) -> list[str]:
-        """The aliases that a database is to get. Only a whole restore takes one from another."""
+        """The aliases to create for a database.
+
+        Only a restore of the whole cluster may take an alias away from another database.
+        """
         if name != record.name or not self._gets_settings(name):
             return []
         return [

@@ -37,12 +37,12 @@ __all__ = ["RetentionPolicy", "RetentionVerdict", "decide_retention", "expired_g
 
 @dataclass(frozen=True, slots=True)
 class RetentionPolicy:
-    """The run that deletes, and what it was asked to keep."""
+    """The retention settings, and the identity of the backup job that applies them."""
 
     keep: int
     job: BackupJobKind = field(default_factory=BackupJobKind)
     log_cluster_id: str = ""  # the id of the log that follows this run's backup; empty for none
-    forget_dropped: bool = False  # rule 4 leaves out the databases that this cluster has dropped
+    forget_dropped: bool = False  # do not keep a backup just for a database that was dropped
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,7 @@ class RetentionVerdict:
 
     expired: list[str]
     reasons: list[str]
-    # The backups that stay, by job. This run's come first.
+    # The names of the backups that are kept, grouped by job. The current job comes first.
     kept: Sequence[Sequence[str]] = field(default=((),), compare=False)
 
 
@@ -62,9 +62,10 @@ def decide_retention(
     policy: RetentionPolicy,
     log_bases: Mapping[int, Container[str]] = MappingProxyType({}),
 ) -> RetentionVerdict:
-    """Decide on the readable files of a folder, the oldest first. ``newest`` was just made.
+    """Decide which backups and log files to delete, after the backup ``newest`` was made.
 
-    ``log_bases`` names, by further group, the backups from which its archived log leads on.
+    ``backups`` and ``logs`` are the folder's readable files, the oldest first. ``log_bases`` maps
+    each group but the first to the backups from which its archived log continues.
     """
     log_clusters = {head.backup: head.cluster_id for head in logs.values()}
     by_maker: dict[str, list[str]] = {}
@@ -78,7 +79,8 @@ def decide_retention(
         for maker, names in by_maker.items()
     ]
     start = _first_kept(own, backups, policy)
-    held: dict[Hashable, tuple[int, ...]] = {}  # the newest state in which a thing is kept
+    # For each item (a database, the users, the branches), its newest state in a kept backup.
+    held: dict[Hashable, tuple[int, ...]] = {}
     expired, last_copies = [], []
     unsaved = {record.lost_group for record in backups[newest].directory if record.lost_group}
     unsaved.update(backups[newest].missing_groups)
@@ -113,7 +115,7 @@ def expired_group_logs(
     group: int,
     logs: Mapping[str, LogHead],
 ) -> list[str]:
-    """The log files of a further group that only the expired backups have led to."""
+    """The log files of ``group`` (not the first group) that only expired backups needed."""
     places = {name: place for name, one in backups.items() if (place := one.log_of(group))}
     expired = []
     for cluster_id in {places[name][0] for name in verdict.expired if name in places}:
@@ -126,7 +128,7 @@ def expired_group_logs(
 def _other_maker(
     backup: BackupContents, log_cluster_id: str, newest: BackupContents, policy: RetentionPolicy
 ) -> str:
-    """Describe the origin of a backup; empty if rules 1 and 2 let this run delete it."""
+    """Describe the other cluster or job that made a backup; empty if the current job made it."""
     series, manifest = backup.head.series, backup.manifest
     if series != newest.head.series:
         return f"another {'database' if '@' in series else 'cluster'}, {series}"
@@ -149,7 +151,7 @@ def _other_maker(
 def _first_kept(
     own: Sequence[str], backups: Mapping[str, BackupContents], policy: RetentionPolicy
 ) -> int:
-    """The place of the oldest backup that rule 3 keeps."""
+    """The index in ``own`` of the oldest of the last ``keep`` backups, not counting extra ones."""
     half_interval = timedelta(seconds=policy.job.every_seconds / 2)
     counted: list[int] = []
     for place, name in enumerate(own):
@@ -164,7 +166,10 @@ def _first_kept(
 
 
 def _state_of(backup: BackupContents) -> tuple[int, ...]:
-    """Orders the states of one series. A database that has moved continues in another log."""
+    """A key that sorts the backups of one series from the oldest state to the newest.
+
+    The move count comes first, because a moved database continues in another group's log.
+    """
     return backup.chosen.move_count if backup.chosen else 0, backup.head.index
 
 
@@ -187,7 +192,10 @@ def _expired_logs(
     needed_from: float,
     groups: Sequence[Sequence[str]],
 ) -> list[str]:
-    """One cluster's log files up to the index ``needed_from`` that no group of backups needs."""
+    """One cluster's log files up to the index ``needed_from`` that no kept backup needs.
+
+    ``groups`` holds the names of the kept backups, grouped by job.
+    """
     own = {name: head for name, head in logs.items() if head.cluster_id == cluster_id}
     expired = {name: head for name, head in own.items() if head.last <= needed_from}
     for group in map(set, groups):

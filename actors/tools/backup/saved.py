@@ -48,7 +48,7 @@ class GraphInFile:
     def blocks(
         self, scratch: Scratch, version: int = VERSION | WITH_PACKS
     ) -> tuple[str, Iterable[PackedBlock]]:
-        """The graph's UUID, and its blocks of ``version`` at most, the top one last."""
+        """The graph's UUID, and its blocks in a format up to ``version``, the root block last."""
         root = self.load(scratch)
         return root.database, BlockPacker(set(), version).pack(root)
 
@@ -104,9 +104,10 @@ class SavedBackup:
             self.contents = read_contents(reader)
 
     def graphs(self, numbers: Collection[int] | None = None) -> Iterator[tuple[int, SavedGraph]]:
-        """The graphs of some or all databases. Each can be read until the next is asked for.
+        """Iterate over the graphs of the given databases, by default all.
 
-        A file of blocks that is missing is noticed at once.
+        Each graph is readable only until the next is requested. A missing pack file raises before
+        the iteration starts.
         """
         wanted = self.contents.sizes.keys() if numbers is None else numbers
         if not self.contents.lists:
@@ -154,6 +155,6 @@ class SavedBackup:
 
 @contextmanager
 def opened_saved(location: Location, name: str) -> Iterator[SavedBackup]:
-    """A backup in a location, for the length of a ``with`` block."""
+    """Open a backup in a location for the duration of a ``with`` block."""
     with location.local_copy(name) as file:
         yield SavedBackup(file, location.describe(name), location)

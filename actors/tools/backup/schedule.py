@@ -1,9 +1,9 @@
 """``rayft backup PLACE --every 6h --keep 14``: periodic backups and their retention.
 
-The schedule follows the names of the backups that are there. So a command that is started anew goes
-on where the last one was, and one that starts again and again does not push the old ones out. Old
-backups are deleted only after a new one was checked, and as ``retention.py`` decides. Then the
-blocks that only they needed are deleted (``pruning.py``).
+The next due time is computed from the names of the existing backups. So a restarted command resumes
+the schedule, and a restart loop does not displace the old backups with new ones. Old backups are
+deleted only after a new one was verified, as ``retention.py`` decides. Then the blocks that only
+they needed are deleted (``pruning.py``).
 """
 
 from __future__ import annotations
@@ -169,7 +169,7 @@ class BackupSchedule:
         """Make a backup whenever one is due, for ever. A failure is reported and retried."""
         due = attempt = self._first_due(every)
         while True:
-            # In small steps, because clocks are set and machines sleep.
+            # Sleep in short steps, because the clock may be adjusted or the machine suspended.
             while (rest := (attempt - self._now()).total_seconds()) > 0 and not self._wanted():
                 self._sleep(min(rest, INTERVAL_SECONDS))
             begun = self._now()
@@ -190,7 +190,7 @@ class BackupSchedule:
         return wants and not self.failing
 
     def _first_due(self, every: timedelta) -> datetime:
-        """When the next backup is due, by this schedule's newest. Raises ``BackupRefused``."""
+        """The due time that follows this schedule's newest backup. Raises ``BackupRefused``."""
         job = BackupJobKind(int(every.total_seconds()), self._archiver is not None)
         outlines = backup_outlines(self._location).readable
         backups = outlines.items()

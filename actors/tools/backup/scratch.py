@@ -28,10 +28,10 @@ GROWN_BYTES = 32 * 2**20
 
 
 class Scratch(ExitStack):
-    """Temporary files for the length of a ``with`` block. Methods raise ``BackupRefused``.
+    """Spills graphs to temporary files during a ``with`` block. Methods raise ``BackupRefused``.
 
-    ``graphs`` are those that the caller goes on using, by any numbers from 0 on. Only with
-    ``for_writes`` do all their indexes get entries.
+    ``graphs`` holds the graphs that the caller still uses, under arbitrary non-negative keys. All
+    of their indexes are populated only if ``for_writes`` is set.
     """
 
     def __init__(self, *, for_writes: bool = False) -> None:
@@ -42,7 +42,7 @@ class Scratch(ExitStack):
         self._grown_bytes = self._checkpoints = 0
 
     def load_image(self, image: Iterable[bytes]) -> Root:
-        """The graph in an image. Raises ``CorruptionError``."""
+        """Load a graph from a snapshot image. Raises ``CorruptionError``."""
 
         def grown(root: Root, size_bytes: int) -> None:
             if self.is_due(size_bytes):
@@ -51,7 +51,7 @@ class Scratch(ExitStack):
         return read_snapshot(image, grown=grown, fills_indexes=self._for_writes)
 
     def load_blocks(self, blocks: Iterable[PackedBlock]) -> Root:
-        """The graph with these blocks, of which the top one is last. Raises ``CorruptionError``."""
+        """Load a graph from its blocks, the root block last. Raises ``CorruptionError``."""
         uploaded = UploadedBlocks()
         for block in blocks:
             uploaded.add([block])
@@ -65,7 +65,9 @@ class Scratch(ExitStack):
         return self._grown_bytes >= GROWN_BYTES
 
     def store(self, graphs: Mapping[int, Root | UploadedBlocks]) -> None:
-        """Move graphs to the disk. Others stay readable, in files that have no name any more."""
+        """Spill ``graphs`` to disk. Other graphs spilled earlier stay readable in unlinked
+        files.
+        """
         self._grown_bytes, self._checkpoints = 0, self._checkpoints + 1
         try:
             if self._store is None:

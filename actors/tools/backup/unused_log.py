@@ -20,13 +20,13 @@ __all__ = ["dropped_with_their_groups", "later_writes"]
 def later_writes(
     location: Location, used: BackupContents, names: Sequence[str]
 ) -> dict[int, datetime]:
-    """The end of each group's archived log that has writes after a state.
+    """For each group with archived writes newer than ``used``, the time at which its log ends.
 
-    The state is one of the backups ``names``, or was replayed from them. Raises ``BackupRefused``.
+    ``used`` is one of the backups ``names``, or was replayed from them. Raises ``BackupRefused``.
     """
     ends, catalog = {}, used.directory.catalog
     outlines = backup_outlines(location).readable
-    # These also show the groups that were created after the state.
+    # The other backups of the series also reveal groups that were created after ``used``.
     related = {n: one for n, one in outlines.items() if one.head.series == used.head.series}
     next_group = max((one.directory.catalog.next_group for one in related.values()), default=1)
     for group in count():
@@ -51,7 +51,7 @@ def later_writes(
 def dropped_with_their_groups(
     location: Location, used: BackupContents, names: Sequence[str]
 ) -> Iterator[str]:
-    """Sentences about the databases that a state lacks, and that a dropped group's archive has."""
+    """Yield messages about databases that ``used`` lacks, but a dropped group's archive has."""
     outlines, catalog = backup_outlines(location).readable, used.directory.catalog
     for group in (number for number in range(catalog.next_group) if catalog.group(number) is None):
         having = [

@@ -27,13 +27,14 @@ from rayft.graph.errors import ErrorText
 
 __all__ = ["RunStep", "Uploader"]
 
-# The blocks of one part have about this size at most before compression. The leader verifies them
-# between two writes.
+# The approximate limit on the uncompressed size of one RESTORE DATABASE PART. The leader verifies a
+# part's blocks between two writes.
 UNPACKED_BYTES = 8 * 2**20
 # The retry interval and the total timeout while the servers have no room for a part.
 PAUSE_SECONDS, WAIT_SECONDS_MAX = 0.1, 120.0
 
-RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]  # (statement, parameters) to its rows
+# Runs a statement with parameters, and returns its rows.
+RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]
 
 
 class Uploader:
@@ -129,7 +130,11 @@ class Uploader:
 def _with_branches(
     parent: Iterable[PackedBlock], others: Iterable[Iterable[PackedBlock]], tops: list[bytes]
 ) -> Iterator[PackedBlock]:
-    """Yield each block once, and then the parent's top again. ``tops`` gets the others' tops."""
+    """Yield the blocks of a graph and its branches without duplicates.
+
+    The parent's root block is repeated at the end. The names of the other graphs' root blocks are
+    appended to ``tops``.
+    """
     sent: set[bytes] = set()
     lasts = []
     for blocks in chain([parent], others):

@@ -1,7 +1,8 @@
 """Finds out which moments can be restored from a folder, by replaying its log as a restore does.
 
-The replay begins at a chain's oldest backup. Where it cannot go on, it begins again at the next
-backup. A restore tries each backup before its moment, so it succeeds wherever this has passed.
+The replay begins at the oldest backup of each chain of log files. If it cannot continue, it
+restarts from the next backup. A restore tries every backup from before the requested moment, so it
+succeeds for each moment that this replay has reached.
 """
 
 from __future__ import annotations

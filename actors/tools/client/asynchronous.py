@@ -4,11 +4,12 @@ A handle's connections are blocking ones, which is fastest for a program that wa
 So a coroutine has its query run in a thread, and the event loop goes on. If the coroutine is
 cancelled, its statement is ended before the cancellation goes on (``interruption.py``).
 
-The number of concurrent queries and transactions is limited: each waits for a turn, so that a
-thousand coroutines do not need a thousand threads. But all running calls may be waiting for a lock,
-so an open transaction never queues behind them. It has one lane for its own statements, and one for
-the other calls that its block awaits. Its statements count towards the handle's limit, which keeps
-new transactions from piling up.
+The number of concurrent queries and transactions is limited, so that a thousand coroutines do not
+need a thousand threads. A ``ConcurrencyLimit`` is also called a *lane*, and a slot in it a *turn*.
+
+All running calls may be waiting for a lock, so an open transaction never queues behind them. It has
+one lane for its own statements, and one for the other calls that its block awaits. Its statements
+count towards the handle's limit, which keeps new transactions from piling up.
 """
 
 from __future__ import annotations
@@ -38,14 +39,14 @@ RETRY_QUEUE_SECONDS_MAX = 3.0
 
 T = TypeVar("T")
 
-# The lane for the calls in the block of the innermost open transaction.
+# The concurrency limit for calls inside the block of the innermost open transaction.
 _NESTED: contextvars.ContextVar[ConcurrencyLimit | None] = contextvars.ContextVar(
     "nested", default=None
 )
 
 
 class _Turns:
-    """A first-in, first-out semaphore for the calls of one lane on one event loop."""
+    """A first-in, first-out semaphore for one ``ConcurrencyLimit`` on one event loop."""
 
     def __init__(self, calls_max: int) -> None:
         self.calls = 0
@@ -66,7 +67,8 @@ class _Turns:
 
     def give(self) -> None:
         self.calls -= 1
-        if self._waiting:  # later, because the caller's transaction may continue at once
+        # Defer waking the next waiter, because the caller's transaction may continue at once.
+        if self._waiting:
             with suppress(RuntimeError):  # the loop is closed
                 self._waiting[0].get_loop().call_soon(self._admit)
 
@@ -78,7 +80,7 @@ class _Turns:
 
 
 class ConcurrencyLimit:
-    """Limits the concurrent calls on each event loop. The calls also count in lane ``outer``."""
+    """Limits the concurrent calls on each event loop. They also count towards ``outer``."""
 
     def __init__(
         self, threads: ThreadPool, calls_max: int, outer: ConcurrencyLimit | None = None
@@ -92,7 +94,7 @@ class ConcurrencyLimit:
 
     @asynccontextmanager
     async def turn(self, *, at_once: bool = False) -> AsyncIterator[None]:
-        """Wait for a turn, unless ``at_once``, and keep it for a block."""
+        """Hold a slot during a ``with`` block. ``at_once`` exceeds the limit instead of waiting."""
         held = [self._turns_here()]
         if at_once:
             held[0].calls += 1
@@ -144,11 +146,11 @@ class ConcurrencyLimit:
         return ConcurrencyLimit(self.threads, 1)
 
     def for_transaction(self) -> ConcurrencyLimit:
-        """Make the lane for the statements of a transaction that has had its turn in this one."""
+        """Create the limit that runs the statements of an admitted transaction one at a time."""
         return ConcurrencyLimit(self.threads, 1, self)
 
     def open_nested(self) -> ConcurrencyLimit:
-        """Make a lane that the calling task and its children use from now on, until ``close``."""
+        """Create a separate limit for the calling task and its children, used until ``close``."""
         nested = ConcurrencyLimit(self.threads, NESTED_CALLS_MAX)
         nested._before = _open_nested()
         _NESTED.set(nested)
@@ -172,7 +174,7 @@ class Aside:
         self._lane = ConcurrencyLimit(ThreadPool(), CALLS_MAX)
 
     def lane(self) -> ConcurrencyLimit:
-        """The lane in which the calling task's new queries and transactions take turns."""
+        """The limit that applies to the calling task's new queries and transactions."""
         return _open_nested() or self._lane
 
     async def aside(self, work: Callable[[], T], *, at_once: bool = False) -> T:

@@ -14,7 +14,7 @@ MARGIN_SECONDS = 5.0
 
 
 class RenewedToken(dict[str, str]):
-    """Stands for the Bolt token of the scheme ``bearer`` whose credentials ``fetch`` returns."""
+    """A Bolt ``bearer`` token whose credentials come from ``fetch`` for each new connection."""
 
     def __init__(self, fetch: Callable[[], str]) -> None:
         super().__init__(scheme="bearer")
@@ -22,7 +22,7 @@ class RenewedToken(dict[str, str]):
 
 
 def token_to_send(token: Mapping[str, str]) -> tuple[dict[str, str], float]:
-    """The token for a new connection, and the time of day at which to replace that connection."""
+    """The token for a new connection, and the Unix time at which to replace that connection."""
     if not isinstance(token, RenewedToken):
         return dict(token), math.inf
     text = token.fetch()

@@ -1,9 +1,9 @@
 """Who owns a transaction that the statement BEGIN has opened: a thread, or a task of asyncio.
 
-Such a transaction keeps its connection until COMMIT or ROLLBACK, and only its owner's statements
-run in it. ``query("BEGIN")`` makes the thread the owner, though not for other tasks while the one
-that has called it runs. ``aquery("BEGIN")`` makes the task the owner. The transaction is rolled
-back when its owner ends, and when the handle is closed.
+The transaction keeps its connection until COMMIT or ROLLBACK, and only its owner's statements run
+in it. ``query("BEGIN")`` makes the thread the owner. If a task made that call, the thread's other
+tasks do not use the transaction until that task ends. ``aquery("BEGIN")`` makes the task the owner.
+The transaction is rolled back when its owner ends, and when the handle is closed.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Begun:
         self._lock = threading.Lock()
 
     def callers(self) -> dict[str | None, BegunTransaction]:
-        """The transactions of the calling thread or task by database, which it may change."""
+        """The calling thread's or task's transactions by database. The caller may edit the dict."""
         if self._process != os.getpid():
             self._reset()
         work = WORK.get()
@@ -93,9 +93,10 @@ class Begun:
         owned.sessions[database], self.is_used = session, True
 
     def pass_to_task(self) -> bool:
-        """Before a task awaits a statement: return whether the task has a transaction.
+        """Return whether the current task has an open transaction. Call before awaiting a query.
 
-        One that the task has begun by a blocking call becomes the task's own.
+        If the task began a transaction with a blocking call, ownership passes from the thread to
+        the task.
         """
         task = _current_task()
         if task is not None and (owned := self._of_thread.by_task.get(task)) and owned.sessions:

@@ -41,13 +41,14 @@ RECEIVED_BYTES_MAX = 256 * 1024
 GREETING_SECONDS_MAX = 10.0
 # How long to wait for an answer from a server that does not announce keep-alive messages.
 ANSWER_SECONDS_MAX = 1_300.0
-# The silence after a request's timeout that triggers a probe of the server, and the probe's
-# timeout.
+# If a server is still silent ``GRACE_SECONDS`` after a request's timeout, it is probed with a
+# handshake, which it must answer within ``PROBE_SECONDS_MAX``.
 GRACE_SECONDS, PROBE_SECONDS_MAX = 0.25, 2.0
 
 T = TypeVar("T")
 
-# Newest first: 6.1 and 6.0, 5.8 to 5.6, 5.4 to 5.1 (which have LOGON).
+# The Bolt versions offered in the handshake, newest first: 6.1 and 6.0, 5.8 to 5.6, 5.4 to 5.1. All
+# of them have LOGON.
 _OFFERED = bytes((0, 1, 1, 6, 0, 2, 8, 5, 0, 3, 4, 5, 0, 0, 0, 0))
 _HEAD_BYTES = 2  # a message's marker and tag
 _TOO_LARGE = (
@@ -162,11 +163,12 @@ class BoltConnection:
         self.process = os.getpid()
         self._bodies: deque[bytes] = deque()
         self._deframer = Deframer(RESULTS.message_bytes_max)
-        self._skipped = 0  # answers that nobody waits for
-        self.before_sending: Callable[[], None] | None = None  # receives pending rows
+        self._skipped = 0  # the number of outstanding answers to discard
+        # Called before the next request is sent, to receive the rows that are still outstanding.
+        self.before_sending: Callable[[], None] | None = None
         self.lost = False
-        self.due_at = inf  # when the timeout of its query or transaction ends
-        self.user = 0  # the thread that has taken it from its pool, if any
+        self.due_at = inf  # the deadline of the current query or transaction
+        self.user = 0  # the id of the thread that took it from the pool, or 0
         self._renews = False  # whether the login used a renewable token
         token, self._replaced_at = token_to_send(endpoint.token)
         try:
@@ -264,7 +266,7 @@ class BoltConnection:
         """Close the sending side. The gateway cancels the request, then closes its side."""
         self.lost = True
         with suppress(OSError):
-            # The method of an ``SSLSocket`` would also stop decrypting what still arrives.
+            # Bypass ``SSLSocket.shutdown``, which would also stop decrypting incoming data.
             socket.socket.shutdown(self._socket, socket.SHUT_WR)
 
     def end(self, seconds: float) -> bool:
@@ -342,7 +344,8 @@ class BoltConnection:
     def _watched(self, call: Callable[[Any], T], argument: Any) -> T:
         """Send or receive, and raise ``Unresponsive`` if the server hangs past ``due_at``.
 
-        A server that lives enforces the timeout itself, and only its answer tells the outcome.
+        A responsive server enforces the timeout itself. In that case the wait continues, because
+        only the server's answer tells the outcome.
         """
         if self.due_at == inf:
             return call(argument)
@@ -379,7 +382,8 @@ class BoltConnection:
         if isinstance(message, Success):
             return message.metadata
         if isinstance(message, Failure):
-            if self._renews and message.code == codes.TOKEN_EXPIRED:  # our clock is behind
+            # The token expired before we renewed it, so the local clock is behind.
+            if self._renews and message.code == codes.TOKEN_EXPIRED:
                 self.abort()
                 raise ConnectionLost("its token has expired", sent=False)
             raise Refused(message)
@@ -419,7 +423,10 @@ class BoltConnection:
 
 
 def _hangs(endpoint: Endpoint) -> bool:
-    """Whether a gateway ignores a handshake. One that refuses it may be finishing its work."""
+    """Whether a handshake with a gateway times out.
+
+    A refused connection does not count, because that gateway may be finishing its work.
+    """
     try:
         with endpoint.open(PROBE_SECONDS_MAX) as probe:
             probe.settimeout(PROBE_SECONDS_MAX)
@@ -436,7 +443,7 @@ def has_rows(body: bytes) -> bool:
 
 
 def is_columns(body: bytes) -> bool:
-    """Whether a message has its rows by columns (``bolt/columns.py``)."""
+    """Whether a message is COLUMNS, which holds rows in columnar form (``bolt/columns.py``)."""
     return body[1] == COLUMNS_TAG
 
 

@@ -23,7 +23,7 @@ __all__ = ["BranchMethods", "create_branch", "open_branch"]
 
 # An exception keeps its conflicts in memory, and two bulk loads may have millions.
 CONFLICTS_MAX = 10_000
-_NAMED_MAX = 10  # branches that an error lists
+_NAMED_MAX = 10  # the most branch names that an error message lists
 _EXPIRIES = "SHOW BRANCHES FROM $parent YIELD branch, expiresAt"
 
 
@@ -31,13 +31,13 @@ B = TypeVar("B", bound="BranchMethods")
 
 
 class BranchMethods:
-    """A base of ``Branch``."""
+    """The base class that implements the branch operations of ``Branch``."""
 
     _aside: Aside
     _parent: str
     _branch: str
     _expires_at: datetime | None = None
-    _is_own = True  # this handle has created it
+    _is_own = True  # whether this handle created the branch, and so drops it on exit
 
     @property
     def parent(self) -> str:
@@ -152,7 +152,7 @@ class BranchMethods:
         try:
             return self.conflicts()
         except RayftError:
-            return []  # the merge's own message names the first ones
+            return []  # the merge error already names the first conflicts
 
     def _command(self, statement: str, **more: Any) -> list[Record]:
         """Run a statement about this branch, with retries after errors such as a failover."""
@@ -222,7 +222,7 @@ def open_branch(handle: Handle, new_branch: Callable[[str], B], name: str) -> B:
 
 
 def _real_name(handle: Handle) -> str:
-    """Resolve an alias or the home database, which may mean another database by the merge."""
+    """Resolve an alias or the home database now, since either may change before the merge."""
     which = "HOME DATABASE" if handle.name is None else "DATABASE $name"
     rows = handle.use(SYSTEM_DATABASE).query(f"SHOW {which} YIELD name", name=handle.name).all()
     if rows:
@@ -230,4 +230,4 @@ def _real_name(handle: Handle) -> str:
     if handle.name is None:
         message = "Your home database does not exist. Name another one: db.use(name).branch()"
         raise QueryError(codes.DATABASE_NOT_FOUND, message)
-    return handle.name  # CREATE BRANCH says what is wrong with it
+    return handle.name  # CREATE BRANCH will report the unknown name

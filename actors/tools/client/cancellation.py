@@ -22,9 +22,10 @@ class CancellableWork:
     def __init__(self, task: asyncio.Task[Any] | None) -> None:
         self.task = task
         self.given_up = False
-        self.may_have_written = False  # so a cancelled coroutine waits for the outcome
+        self.may_have_written = False  # if set, a cancelled coroutine waits for the outcome
         self._connection: BoltConnection | None = None
-        self._lock = threading.RLock()  # a result's finalizer may interrupt its holder
+        # The lock is reentrant, because a result's finalizer may run in the thread that holds it.
+        self._lock = threading.RLock()
 
     def attach(self, connection: BoltConnection | None, *, writes: bool) -> None:
         """Register a request's connection for cancellation before sending. Raises ``GivenUp``."""

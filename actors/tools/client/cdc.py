@@ -33,7 +33,7 @@ _EARLIEST = "CALL db.cdc.earliest()"
 _QUERY = "CALL db.cdc.query($since, $selectors)"
 
 
-Query = Callable[[str, Mapping[str, Any]], Result]  # ``Database.query``, for what only reads
+Query = Callable[[str, Mapping[str, Any]], Result]  # ``Database.query`` with ``read=True``
 
 
 class Changes:

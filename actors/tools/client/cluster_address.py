@@ -27,7 +27,8 @@ __all__ = [
 ]
 
 ADDRESS_VARIABLE = "RAYFT_ADDRESS"
-# The first one that is set counts. All but ours have the names that cypher-shell knows.
+# The variables that may name the cluster, in order of precedence. The NEO4J ones are those that
+# cypher-shell reads.
 ADDRESS_VARIABLES = (ADDRESS_VARIABLE, "NEO4J_URI", "NEO4J_ADDRESS")
 USERNAME_VARIABLE, PASSWORD_VARIABLE = "NEO4J_USERNAME", "NEO4J_PASSWORD"
 DEFAULT_PORT = 7687
@@ -50,7 +51,7 @@ class ClusterAddress:
     @classmethod
     def parse(cls, text: str) -> ClusterAddress:
         """Read ``[scheme://]host[:port]``. Raises ``ValueError``, which names the remedy."""
-        if "@" in text:  # the message must not repeat the text
+        if "@" in text:  # the text may contain a password, so the error omits it
             raise ValueError(
                 f"an address cannot contain a login; use the variables {USERNAME_VARIABLE} and "
                 f"{PASSWORD_VARIABLE}"
@@ -62,7 +63,7 @@ class ClusterAddress:
         try:
             parts = urlsplit(f"//{rest}")
             host, port = parts.hostname or "", DEFAULT_PORT if parts.port is None else parts.port
-            host.encode("idna")  # as sockets do
+            host.encode("idna")  # reject host names that a socket could not encode
         except ValueError:
             host, port = "", 0
         if not port or not _HOST.fullmatch(host):

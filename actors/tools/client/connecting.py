@@ -26,7 +26,7 @@ __all__ = ["connect", "open"]
 
 # The greatest number of seconds or MiB in an argument, so that it fits into requests.
 _AMOUNT_MAX = 4_000_000
-# Libraries that replace threads, and the function of each that tells whether it has.
+# Libraries that monkey-patch threads: (name, module, function that reports whether it has patched).
 _PATCHERS = (
     ("gevent", "gevent.monkey", "is_module_patched"),
     ("eventlet", "eventlet.patcher", "is_monkey_patched"),
@@ -93,7 +93,7 @@ def connect(
 
 
 def _embedded(root: Path, arguments: tuple[int, bool, int | None], name: str | None) -> Database:
-    """A handle to this program's servers on a directory, which are started unless they run."""
+    """A handle to this program's embedded servers for ``root``, which are started if needed."""
     from rayft.actors.launch.embedded import EmbeddedDatabase
 
     key = os.getpid(), root
@@ -243,7 +243,7 @@ def _check_system(call: str) -> None:
 
 
 def _check_threads() -> None:
-    """Refuse a process in which threads or sockets are greenlets': a server would block them."""
+    """Raise if gevent or eventlet has patched this process: a server would block its greenlets."""
     for library, module, question in _PATCHERS:
         is_patched = getattr(sys.modules.get(module), question, None)
         if is_patched and any(map(is_patched, ("threading", "thread", "socket", "queue"))):
@@ -256,7 +256,7 @@ def _check_threads() -> None:
 
 def _path(argument: str, given: str | os.PathLike[str]) -> Path:
     text = os.fspath(given)
-    if text in ("", ":memory:"):  # as other embedded databases name a temporary one
+    if text in ("", ":memory:"):  # other embedded databases use these for a temporary one
         raise _wrong(
             argument, f"{text!r} is not a directory", "name one, or leave the argument out"
         )

@@ -46,7 +46,7 @@ class ConnectionPool:
         self.closed = False
         self.seen = SeenStates()
         self.begun = Begun()
-        self.transactions: WeakSet[object] = WeakSet()  # the open ones
+        self.transactions: WeakSet[object] = WeakSet()  # the open transactions
         self.handle: Callable[[], object] | None = None  # a weak reference to the pool's owner
         self._idle: deque[BoltConnection] = deque()
         self._learnt: tuple[Endpoint, ...] = ()
@@ -76,7 +76,7 @@ class ConnectionPool:
         return self._connect(time.monotonic() + seconds)
 
     def own_server(self) -> object | None:
-        """The database, while it is open in this process."""
+        """The in-process database that this pool connects to, or None if there is none."""
         return None
 
     def read_directly(
@@ -198,5 +198,5 @@ def _readers(table: dict[str, Any]) -> list[str]:
 
 def _may_pass(error: Refused, endpoint: Endpoint) -> bool:
     """Whether a rejected login may succeed later, or at another gateway."""
-    secret = endpoint.token.get("scheme") == "rayft"  # a new one comes with the next start
+    secret = endpoint.token.get("scheme") == "rayft"  # a gateway's secret changes at each start
     return secret or error.code.startswith("Neo.TransientError.")

@@ -54,7 +54,8 @@ _NO_TOKEN: Mapping[str, str] = {"scheme": "none"}
 class Place(Protocol):
     """The location of a database, which can be asked for its gateways.
 
-    A directory has none, and a method ``new_pool`` instead.
+    The place of a directory from ``rayft.open`` has no gateways. It has a method ``new_pool``
+    instead.
     """
 
     def endpoints(self) -> Sequence[Endpoint]:
@@ -165,7 +166,7 @@ class _GatewaySearch:
 
     def __init__(self, auth: Any) -> None:
         self.notes: list[str] = []
-        # The sockets of this user need no login, so the one in the environment is not used there.
+        # This user's Unix sockets need no login, so they do not get the login from the environment.
         self._local_token = token_of(auth)
         self._token = token_of(environment_login() if auth is None else auth)
         self._deadline = time.monotonic() + SEARCH_SECONDS_MAX
@@ -281,7 +282,8 @@ class _GatewaySearch:
         try:
             return BoltConnection(endpoint, left)
         except Refused as error:
-            if endpoint.token.get("scheme") == "rayft":  # the secret of an earlier incarnation
+            # The secret is stale: it is from before the gateway's restart.
+            if endpoint.token.get("scheme") == "rayft":
                 self.note(f"{endpoint}: {error}")
                 return None
             raise refused(error, endpoint) from None

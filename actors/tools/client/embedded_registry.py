@@ -21,7 +21,7 @@ _started_here: list[str] = []
 
 
 def register(name: str) -> None:
-    """Announce a database that this process has started, also to a Ray that it joins later."""
+    """Publish the name of an embedded database, now and whenever this process joins Ray."""
     from ray._private.worker import _post_init_hooks
 
     if _publish not in _post_init_hooks:
@@ -38,7 +38,7 @@ def unregister(name: str) -> None:
 
 
 def embedded_names() -> list[str]:
-    """The embedded databases of this process, or of the program that it works for."""
+    """The embedded databases of this process, or else of its parent process or Ray driver."""
     if _started_here:
         return list(_started_here)
     if not _is_ray_worker():
@@ -54,7 +54,8 @@ def _publish() -> None:
     os.environ.pop(EMBEDDED_VARIABLE, None)
     if names:
         os.environ[EMBEDDED_VARIABLE] = names
-    if ray_is_used() and not _is_ray_worker():  # a task's own database is not its whole job's
+    # A database that a Ray task started must not be published to the whole job.
+    if ray_is_used() and not _is_ray_worker():
         from ray.experimental import internal_kv
 
         internal_kv._internal_kv_put(_job_key(), names.encode(), namespace=NAMESPACE)

@@ -20,7 +20,8 @@ from rayft.actors.tools.client.parameters import ParameterError
 
 __all__ = ["with_feedback"]
 
-# The labels of the handle's own records, which most graphs lack.
+# The label prefix of the handle's bookkeeping nodes. Most graphs lack these labels, so warnings
+# about statements that use them are suppressed.
 _OWN_LABEL: Final = ":Rayft"
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -41,7 +42,7 @@ def with_feedback(method: F) -> F:
                 result = method(self, text, *more, **keywords)
         except Exception as error:
             _explain(error, text, more, [name for name in own if name in keywords])
-            raise  # a bare one adds no frame
+            raise  # a bare raise adds no frame to the traceback
         if _OWN_LABEL not in text:
             result._report(text, sys._getframe().f_back)
         return result

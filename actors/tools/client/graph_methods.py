@@ -16,7 +16,7 @@ __all__ = ["GraphMethods"]
 
 
 class GraphMethods:
-    """A base of ``Database``."""
+    """The mixin of ``Database`` for reading the schema, exporting, and running scripts."""
 
     _aside: Aside
     _runner: QueryRunner

@@ -74,7 +74,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Branch", "Database", "Sampler", "Transaction", "checked_name"]
 
-# How long a notebook waits for the size of a database that it shows.
+# The timeout for counting nodes and relationships when a notebook displays a handle.
 SHOWING_SECONDS_MAX = 3.0
 _SIZE = """
 CALL () { MATCH (n) RETURN count(n) AS nodes }
@@ -698,7 +698,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
         self.close()
 
-    # ----------------------------------------------------------------- for await
+    # ----------------------------------------------------------------- async methods
 
     @with_feedback
     async def aquery(
@@ -766,7 +766,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
 
     async def _aexecute(self, work: Callable[[Transaction], Any], *, read: bool) -> Any:
         lane = self._aside.lane()
-        async with lane.turn():  # the time for retries begins only then
+        async with lane.turn():  # the retry deadline starts only after the wait for a slot
             pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
         async with lane.retries() as before_retry:
             while True:
@@ -963,7 +963,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
         await self.aclose()
 
-    # ----------------------------------------------------------------- inside
+    # ----------------------------------------------------------------- display and pickling
 
     def __repr__(self) -> str:
         place = "closed" if self._pool.closed else self._pool.location or "not connected yet"
@@ -987,7 +987,10 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         return _reconnected, state if self.name is None else (*state, self.name)
 
     def _access(self) -> Endpoint | None:
-        """Ask for an endpoint with a secret, which only clients without a password get."""
+        """Ask the server for an endpoint and a secret that other processes can connect with.
+
+        Returns None if refused: only clients that connected without a password get a secret.
+        """
         try:
             row = self.use(None).query("CALL rayft.handle.access()", read=True).single()
         except QueryError:

@@ -148,7 +148,7 @@ class RowStream:
         self._qid = qid
         self._ended = ended
         self._kept: deque[bytes] = deque()
-        self._received = 0  # rows
+        self._received = 0  # the number of rows received so far
         self._incomplete = ""  # why the rest of the rows cannot be received
         self._ask_no_more(False)
         self.done = False
@@ -270,11 +270,12 @@ class Result:
     _hook: StructureHook
     _unread: deque[Record]  # decoded, and not handed out yet
     _cancelled: bool
-    _taken: int  # rows that have left the connection
+    _taken: int  # the number of rows taken from the ``RowStream``
     _columns: ArrowColumns | None  # cached by the conversions to tables
     _entities: list[Node | Relationship] | None  # cached by ``to_networkx``
     _statement = ""  # the text of a query that the program itself has run
-    _unraised: RayftError | None = None  # caught by a preview; the program's read raises it
+    # An error that occurred while the result was displayed. The program's next read raises it.
+    _unraised: RayftError | None = None
 
     @classmethod
     def _made(
@@ -445,9 +446,10 @@ class Result:
     def _arrow_batches(
         self, rows: float = inf, types: Sequence[Any] = ()
     ) -> Iterator[ArrowColumns]:
-        """Gather the unread rows, and yield whenever there are ``rows`` of them, and at the end.
+        """Collect the unread rows as Arrow columns, yielding after each ``rows`` rows and at the
+        end.
 
-        The caller takes or drops the rows each time. ``types``: see ``ArrowColumns``.
+        The caller must take or drop the rows after each yield. For ``types``, see ``ArrowColumns``.
         """
         from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
 
@@ -520,10 +522,10 @@ class Result:
             return self._entities
 
     def _preview(self, *, waits: bool) -> Preview:
-        """The next rows, which stay unread, and the summary.
+        """Peek at the next rows and the summary, without consuming the rows.
 
-        Unless it ``waits``, it asks the server only for the rows before a profile: a program may
-        write any result to its log, also on an event loop.
+        Without ``waits``, only rows that have already arrived are used, because a program may log a
+        result from an event loop. The exception is PROFILE, whose plan follows its last row.
         """
         from rayft.actors.tools.client.display.results import Preview
 

@@ -75,8 +75,8 @@ def end_write(
 ) -> str:
     """End an interrupted write permanently, and return the note on its outcome.
 
-    ``key`` is the write's own if it ``has_key``, and else an unused one. ``since`` is the bookmark
-    from before the write.
+    If ``has_key`` is set, ``key`` is the write's idempotency key. Otherwise it is an unused key.
+    ``since`` is the bookmark from before the write.
     """
     deadline = time.monotonic() + ENDING_SECONDS_MAX
     is_cancelled = connection.end(ENDING_SECONDS_MAX / 2)

@@ -38,7 +38,7 @@ from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = ["DirectoryPool", "OpenedPool", "listen"]
 
-# The arguments of ``rayft.open`` for the flags that a server's messages name.
+# Maps each server flag that an error message may mention to its argument in ``rayft.open``.
 _ARGUMENTS = {
     "--allow_user_functions": "allow_user_functions=True",
     "--import_directory": "import_directory",
@@ -145,12 +145,14 @@ class DirectoryPool(ConnectionPool):
         return connection
 
     def is_in_use(self) -> bool:
-        """Whether the handle lives. In a notebook, a variable must hold it.
+        """Whether the program still uses the handle.
 
-        Notebooks keep all that a cell has shown, and the frames of the last error. A handle that is
-        overlooked here opens its directory again when it is next used.
+        In a notebook, a user variable must refer to the handle, because notebooks also retain every
+        cell's output and the frames of the last error. A handle that is wrongly considered unused
+        reopens its directory on its next use.
         """
-        if self.handle is None or self.transactions:  # the handle is being made, or is at work
+        # The handle is still being constructed, or has an open transaction.
+        if self.handle is None or self.transactions:
             return True
         if self.handle() is None:
             return False
@@ -210,7 +212,7 @@ class OpenedPool(DirectoryPool):
         return Fixed((secret_endpoint(f"{HOST}:{gateway.port}", gateway.secret),))
 
     def _open_again(self) -> None:
-        """Open the directory if this handle was overlooked, or if a forked child reads it."""
+        """Reopen the directory if it was released as unused, or if this is a forked child."""
         database = self._database
         if (database.is_released or database.process != os.getpid()) and not self.closed:
             self._database = REGISTRY.acquire(self.root, self._settings, self, database.access)
@@ -253,7 +255,7 @@ class _ReadOnlyPlace:
 
 
 def listen(gateway: InProcessGateway, port: int) -> str:
-    """Have a gateway listen at a port unless it does, and return its address."""
+    """Make a gateway listen on ``port`` if it is not listening yet, and return its address."""
     if type(port) is not int or not 0 <= port <= PORT_MAX:
         raise _bad_port(f"{port!r} is not a port")
     if not gateway.port:

@@ -25,7 +25,7 @@ def packed(parameters: Mapping[str, Any], dialect: Dialect) -> bytes:
     """A PackStream map of the parameters. Raises ``ParameterError``."""
     pack = packer_for(dialect).pack
     try:
-        return pack(parameters)  # nearly always
+        return pack(parameters)  # the usual case: no value needs conversion
     except EncodingError:
         pass
     converted, name = {}, ""

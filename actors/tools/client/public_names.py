@@ -59,5 +59,6 @@ __all__ = [
 
 for _name in __all__:
     globals()[_name].__module__ = "rayft"
-for _base in Database.__bases__ + Branch.__bases__ + Sampler.__bases__:  # help() names them, too
+# Help() shows the base classes, too.
+for _base in Database.__bases__ + Branch.__bases__ + Sampler.__bases__:
     _base.__module__ = "rayft"

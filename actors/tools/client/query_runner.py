@@ -53,7 +53,7 @@ __all__ = ["NOT_OPEN", "QueryOptions", "QueryRunner", "TransactionSession", "ret
 
 # The timeout for reconnecting to a lost database. It allows for a restart of all servers.
 RECONNECT_SECONDS_MAX = 60.0
-# The minimum number of attempts, regardless of that timeout, which a long query may use up.
+# The minimum number of attempts, even after the reconnect timeout, which a long query may use up.
 LOSSES_MIN = 3
 RESEND_PAUSE_SECONDS = 0.05
 
@@ -67,7 +67,7 @@ _SNAPSHOT_KEY, _PART_KEY = (
     "rayft.snapshot",
     "rayft.part",
 )  # see actors/database/gateway/session/options.py
-# Statements with these words span several transactions or are about them, and get no key.
+# Matches statements that get no idempotency key, because they span or manage transactions.
 _NAMELESS = re.compile(
     r"\bTRANSACTIONS?\b|\bperiodic(`?\.|\s+commit\b)|\bDROP\s+GRAPH\b", re.IGNORECASE
 )
@@ -190,14 +190,15 @@ class QueryRunner:
         except BaseException as interrupt:
             if used is None:
                 raise
-            # The connection is back in the pool.
+            # The query has already returned its connection to the pool.
             if used.user != threading.get_ident() and not used.lost:
                 interrupt.add_note(STOPPED)
             elif options.only_reads:
                 used.abort()
             elif is_command:
                 interrupt.add_note(await_command(used))
-            else:  # a key counts in its own database, and USE names another
+            else:
+                # An idempotency key is valid in one database only, and USE may select another.
                 interrupt.add_note(
                     self.end_write(used, "" if use_clauses(text) else own_key, since)
                 )
@@ -207,7 +208,10 @@ class QueryRunner:
         raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
 
     def end_write(self, connection: BoltConnection, own_key: str, since: int) -> str:
-        """End an interrupted write, whose key is ``own_key`` if the handle has chosen it."""
+        """Stop an interrupted write, and return a note on its outcome.
+
+        ``own_key`` is the idempotency key that the handle generated for the write, or empty.
+        """
         key = own_key or self.new_name()
         return end_write(self.pool, connection, self.database, key, since, has_key=bool(own_key))
 
@@ -308,12 +312,12 @@ class QueryRunner:
 
 
 class TransactionSession:
-    """An explicit transaction on a connection of its own. Threads take turns on it."""
+    """An explicit transaction on a dedicated connection. A lock serializes access by threads."""
 
     def __init__(
         self, runner: QueryRunner, options: QueryOptions, lane: ThreadRunner | None = None
     ) -> None:
-        """Begin the transaction, whose results a coroutine reads in ``lane``.
+        """Begin the transaction. ``lane`` runs the blocking reads of its results for coroutines.
 
         Raises ``QueryError`` or ``NotReachable``, and then nothing was done.
         """
@@ -365,7 +369,9 @@ class TransactionSession:
             self.queries += 1
             try:
                 attach(self._connection)
-                if use_clauses(text) or classify(text):  # the key would not tell their outcome
+                # The idempotency key cannot tell the outcome of USE or of an administration
+                # command.
+                if use_clauses(text) or classify(text):
                     self._own_key = ""
                 return self._run(text, parameters)
             except RayftError:

@@ -42,7 +42,7 @@ from ray.data.extensions import ArrowTensorArray  # noqa: E402
 
 # The servers close a transaction that is idle for a minute.
 ALIVE_SECONDS = 15.0
-# Rows of one block that is read.
+# The number of rows after which a read task emits a block.
 BLOCK_ROWS = 100_000
 
 
@@ -54,7 +54,7 @@ class ReadPlan(NamedTuple):
 
     snapshot: str  # the name of the graph's state; empty if the servers are too old to give one
     types: Sequence[Any] = ()  # the inferred type of each column
-    error: RayftError | None = None  # the tasks raise it, so that it reaches the program
+    error: RayftError | None = None  # a planning error, which the read tasks raise
     surveys: Sequence[ListSurvey] = ()  # one per column, if matrices are to become tensors
 
 
@@ -112,7 +112,10 @@ def _keep_open(session: TransactionSession, ended: threading.Event) -> None:
 
 
 class _Part:
-    """Reads one part of a query. Pickling it takes the snapshot, since Ray then runs it."""
+    """Reads one partition of a query's rows in a Ray task.
+
+    The snapshot is taken when this object is pickled, because Ray is then about to run it.
+    """
 
     def __init__(
         self,
@@ -229,7 +232,8 @@ SET rayft.batches = $rayft_batch + 1
 WITH rayft UNWIND $rayft_rows AS row
 WITH row
 """
-# The counters that the progress node adds: in a task's first batch, and in each later one.
+# What the ``:RayftWrite`` progress node adds to the statistics of a task's first batch, and of each
+# later one. These counts are subtracted from the totals.
 _FIRST_COUNTS = {"nodes-created": 1, "labels-added": 1, "properties-set": 4}
 _LATER_COUNTS = {"properties-set": 1}
 _DONE = """
@@ -298,7 +302,8 @@ def write_dataset(
 ) -> WriteSummary:
     """Write a Dataset for ``Database.write``, and unwrap our errors from Ray's."""
     sink = StatementDatasink(database, text, parameters)
-    if columns := dataset.columns(fetch_if_missing=False):  # fetching would run its tasks twice
+    # Fetching unknown column names would execute the Dataset twice.
+    if columns := dataset.columns(fetch_if_missing=False):
         sink.tally.check_columns(text, columns)
     try:
         dataset.write_datasink(sink, concurrency=concurrency)

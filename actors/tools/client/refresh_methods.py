@@ -13,12 +13,13 @@ from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX, Re
 
 __all__ = ["End", "RefreshMethods"]
 
-# The nodes at one end of relationships: a label, and a column, columns, or columns by property.
+# Identifies the node at one end of a relationship: (label, key). The key is a column name, a list
+# of column names, or a mapping from properties to columns.
 End = tuple[str, str | Sequence[str] | Mapping[str, str]]
 
 
 class RefreshMethods:
-    """A base of ``Database``."""
+    """The mixin of ``Database`` with the ``refresh_*`` methods."""
 
     _aside: Aside
     _runner: QueryRunner

@@ -14,7 +14,7 @@ from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
 
 __all__ = ["Schema", "read_schema"]
 
-# One statement, so that all parts are of one state.
+# The schema is read in a single statement, so that all its parts come from one snapshot.
 _SURVEY: Final = """
 CALL db.stats.retrieve('GRAPH COUNTS') YIELD data
 CALL db.schema.visualization() YIELD nodes, relationships
@@ -79,7 +79,7 @@ class Schema:
         return f"<div {NO_FORMULAS}>{''.join(parts) or self}</div>"
 
     def _tables(self) -> Iterator[_Table]:
-        """A title, the further headings, and the rows of each part that is not empty."""
+        """Yield (title, other column headings, rows) for each non-empty section of the schema."""
         counted = ["count", "properties"]
         nodes = [[_node(name), *_facts(one)] for name, one in self.labels.items()]
         links = [[_pattern(name, one["ends"]), *_facts(one)] for name, one in self.types.items()]
@@ -147,6 +147,7 @@ def _listed(runner: QueryRunner, statement: str) -> list[dict[str, Any]]:
     try:
         return runner.run(statement, {}, QueryOptions(read=True)).data()
     except QueryError as error:
-        if error.code not in (codes.FORBIDDEN, codes.PROCEDURE_NOT_FOUND):  # an older server
+        # The user may lack the privilege, and an older server may lack the procedure.
+        if error.code not in (codes.FORBIDDEN, codes.PROCEDURE_NOT_FOUND):
             raise
         return []

@@ -50,7 +50,7 @@ def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) 
                     if statement is not last:
                         result.consume()
                     elif transaction is not None:
-                        result._fetch(sys.maxsize)  # the commit would discard them
+                        result._fetch(sys.maxsize)  # the commit would discard unfetched rows
             except BaseException as error:
                 error.add_note(_where(statement.line, begun))
                 raise
@@ -73,7 +73,10 @@ def _where(line: int, begun: int) -> str:
 
 
 def _steps(script: str) -> Iterator[tuple[str, ScriptStatement]]:
-    """Each statement with its word of ``_WORDS``, if it has one. Raises ``ValueError``."""
+    """Yield (keyword, statement) pairs. Raises ``ValueError`` for an invalid script.
+
+    The keyword is "begin", "commit" or "rollback", or empty for an ordinary statement.
+    """
     begun = 0
     for statement in split_script([script.removeprefix("\ufeff")]):
         word = _WORDS.get(" ".join(statement.text[:40].lower().split()), "")

@@ -8,7 +8,7 @@ __all__ = ["SeenStates"]
 
 
 class SeenStates:
-    """The numbers of bookmarks, by their groups. Threads may share it."""
+    """The newest bookmark seen in each Raft group, as an integer. Threads may share it."""
 
     def __init__(self) -> None:
         self._numbers: dict[int, int] = {}
@@ -25,7 +25,7 @@ class SeenStates:
         return group
 
     def add_bookmark(self, bookmark: str | None) -> int | None:
-        """Do as ``add`` with the text of a bookmark."""
+        """Like ``add``, for a bookmark in its string form."""
         return self.add(index_of(bookmark or "") or 0)
 
     def replace(self, number: int) -> None:
@@ -34,10 +34,10 @@ class SeenStates:
         self.add(number)
 
     def newest(self, group: int | None = None) -> int:
-        """The newest number in a group; without one, that in the group that was seen last."""
+        """The newest bookmark of ``group``, falling back to that of the group seen last."""
         last = self._numbers.get(self._last_group, 0)
         return last if group is None else self._numbers.get(group, last)
 
     def bookmarks(self) -> list[str]:
-        """The bookmarks to send. Bookmarks of any two groups make a read linearizable."""
+        """The bookmarks to send. Two suffice: those of any two groups make a read linearizable."""
         return [bookmark_of(number) for number in list(self._numbers.values())[:2]]

@@ -23,7 +23,7 @@ __all__ = ["ServerMethods"]
 
 
 class ServerMethods:
-    """A base of ``Database``."""
+    """The mixin of ``Database`` for inspecting and changing the cluster's servers."""
 
     _aside: Aside
     _runner: QueryRunner

@@ -47,7 +47,10 @@ class _OutOfReach(ConnectionRefusedError):
 
 @dataclass(frozen=True)
 class SharedPlace:
-    """A shared directory, as a pickled handle names it. ``identity`` is that of its data."""
+    """The location of a shared directory in a pickled handle.
+
+    ``identity`` identifies the data, to detect a directory that was removed or replaced.
+    """
 
     root: Path
     settings: Mapping[str, Any]
@@ -67,8 +70,8 @@ class SharedPool(DirectoryPool):
 
     def __init__(self, place: SharedPlace) -> None:
         super().__init__(place, place.root)
-        self._served: InProcessDatabase | None = None  # by this process
-        self._announced: Announcement | None = None  # by the server that was reached last
+        self._served: InProcessDatabase | None = None  # set if this process is the server
+        self._announced: Announcement | None = None  # the details of the last server reached
 
     @classmethod
     def open(cls, root: Path, settings: Mapping[str, Any]) -> SharedPool:
@@ -128,7 +131,8 @@ class SharedPool(DirectoryPool):
             except ConnectionLost as reason:
                 is_far, now = isinstance(reason.__cause__, _OutOfReach), time.monotonic()
                 reach_deadline = min(reach_deadline, now + TAKE_OVER_SECONDS_MIN) if is_far else inf
-                hangs = isinstance(reason.__cause__, TimeoutError)  # so nobody can take over
+                # No other process can take over from a server that hangs.
+                hangs = isinstance(reason.__cause__, TimeoutError)
                 if now + pause > min(deadline if hangs else take_over_deadline, reach_deadline):
                     raise NotReachable(
                         f"Process {self._server()} serves {self.root}, and does not answer "
@@ -148,7 +152,7 @@ class SharedPool(DirectoryPool):
                 return _connected(self._announced)
             except OSError:
                 self._announced = None
-        # Opening the directory would create a new database.
+        # If the database is gone, opening the directory below would create a new, empty one.
         if self.place.identity not in ("", _identity(self.root)):
             raise NotReachable(
                 f"{self.root} no longer holds the database that was opened: it was removed or "
@@ -163,7 +167,7 @@ class SharedPool(DirectoryPool):
             connected, self._announced = _connected(found), found
             return connected
         self._served = served
-        if self.closed:  # by another thread, meanwhile
+        if self.closed:  # another thread has closed the pool meanwhile
             served.remove_user(self)
         return served.gateway.connect()
 

@@ -36,9 +36,9 @@ class Transaction:
     _runner: QueryRunner
     _options: QueryOptions
     _session: TransactionSession | None
-    _lane: ConcurrencyLimit | None = None  # in which coroutines' calls run
+    _lane: ConcurrencyLimit | None = None  # runs this transaction's async calls one at a time
     _nested: ConcurrencyLimit | None = None
-    _has_turn = False  # its coroutine need not wait before it begins
+    _has_turn = False  # if set, ``async with`` does not wait for a concurrency slot
 
     @classmethod
     def _made(cls, runner: QueryRunner, options: QueryOptions) -> Transaction:

@@ -1,7 +1,7 @@
 """Results as Apache Arrow tables, and as data frames of pandas.
 
-Columns that came as columns (``bolt/columns.py``) are used as they are. Other values are converted
-once the type that holds all of them is known (``arrow_types.py``).
+Data that arrived in columnar form (``bolt/columns.py``) is used as it is. Other values are
+converted once a type that holds all of them is known (``arrow_types.py``).
 
 Digits of a time beyond the microsecond are cut off, as in Python's own types. In a column of
 strings, text stays as it is, and other values become JSON.
@@ -48,7 +48,8 @@ class ArrowColumns:
 
     def __init__(self, names: Sequence[str], types: Sequence[Any] = ()) -> None:
         self._names = names
-        # Each column has arrays, and values or received date-times that are not converted yet.
+        # The pieces of each column: Arrow arrays, and not yet converted lists of values or
+        # date-time columns.
         self._pieces: list[list[Any]] = [[] for _ in names]
         self.types = list(types) or [pa.null() for _ in names]
         self.rows = 0

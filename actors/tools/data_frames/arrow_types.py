@@ -63,7 +63,7 @@ _SCALARS: dict[type, Any] = {
     bytes: pa.binary(),
     Date: pa.date32(),
 }
-# In the order of ``COORDINATE_TYPES``.
+# The Arrow types of a VECTOR's coordinates, in the order of ``COORDINATE_TYPES``.
 _COORDINATES = (pa.int8(), pa.int16(), pa.int32(), pa.int64(), pa.float32(), pa.float64())
 _FIELDS: dict[type, dict[str, Callable[[Any], Any]]] = {
     Duration: {

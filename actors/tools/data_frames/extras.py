@@ -19,7 +19,8 @@ def needed(name: str) -> Any:
     try:
         return import_module(name)
     except ImportError as error:
-        # The package itself is named: Rayft is on no index in which a tool could find its extras.
+        # Suggest the package itself, not the extra: Rayft is not on a package index, so pip could
+        # not resolve ``rayft[data]``.
         package = "'ray[data]'" if name == "ray.data" else name.partition(".")[0]
         raise MissingPackageError(
             f"This needs the package {name}, which cannot be imported ({error}). It is optional "

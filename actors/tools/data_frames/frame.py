@@ -154,7 +154,7 @@ def cell_value(cell: Any) -> Any:
 
 
 def _library(value: Any, classes: tuple[str, ...]) -> str:
-    """The library of the one among ``classes`` that a value is an instance of; else empty."""
+    """The library's name if ``value`` is an instance of one of ``classes``, or else ""."""
     return _library_of_class(value.__class__, classes)
 
 

@@ -37,9 +37,9 @@ class Elements:
 
 
 def node_tables(graph: Any, label: str | None, key: str | None) -> dict[tuple[str, ...], Elements]:
-    """The nodes by their labels. Each has its own name in the attribute ``key``, if that is given.
+    """Group the nodes by labels. With ``key``, store each node's NetworkX name in that attribute.
 
-    Raises ``FrameError`` if that would replace another value.
+    Raises ``FrameError`` if the attribute already has a different value.
     """
     tables: dict[tuple[str, ...], Elements] = defaultdict(Elements)
     for node, data in graph.nodes(data=True):
@@ -67,7 +67,8 @@ def edge_tables(graph: Any, kind: str | None) -> dict[str, Elements]:
     is_directed = graph.is_directed()
     for start, end, *edge_key, data in graph.edges(data=True, **keyed):
         attributes = _attributes(data)
-        if edge_key and not isinstance(edge_key[0], Integral):  # NetworkX numbers the others
+        # Integer edge keys are NetworkX's automatic numbering, so they are not stored.
+        if edge_key and not isinstance(edge_key[0], Integral):
             attributes.setdefault("key", _key_value(edge_key[0]))
         if not is_directed:  # the order of NetworkX depends on how the graph was built
             start, end = sorted((start, end), key=_sort_key)
@@ -87,7 +88,10 @@ def _attributes(data: Mapping[Any, Any]) -> dict[str, Any]:
 
 
 def _take(attributes: dict[str, Any], name: str, kinds: tuple[type, ...]) -> Any:
-    """Remove an attribute of one of these types. A property that it had displaced comes back."""
+    """Pop the attribute ``name`` if it has one of the types ``kinds``; otherwise return "".
+
+    A property that the export had renamed, such as ``type_``, gets its name back.
+    """
     if not isinstance(attributes.get(name), kinds):
         return ""
     value = attributes.pop(name)
@@ -107,7 +111,8 @@ def _key_value(name: Any) -> int | float | str:
     if isinstance(name, frozenset):  # its order differs from process to process
         return f"{{{', '.join(sorted(map(repr, name)))}}}"
     name = name.item() if isinstance(name, np.number) else name
-    if type(name) is float and name.is_integer():  # from_pandas_edgelist of a column with gaps
+    # ``from_pandas_edgelist`` yields floats for an integer column with missing values.
+    if type(name) is float and name.is_integer():
         return int(name)
     return name if type(name) in (int, float) else str(name)
 

@@ -28,12 +28,12 @@ compute: Any = needed("pyarrow.compute")
 class ListSurvey:
     """Statistics that decide a column's matrix type. They cover all rows, so all blocks agree."""
 
-    lengths: set[int] = field(default_factory=set)  # the least and the greatest of each batch
+    lengths: set[int] = field(default_factory=set)  # each batch's minimum and maximum list length
     has_nulls: bool = False
     is_wide: bool = False  # whether the values need more than 32-bit floats
 
     def matrix(self, column: Any) -> Array | None:
-        """Some of the rows as a matrix, with NaN for null; None if the column is no matrix."""
+        """Convert a batch of the column to a matrix, with NaN for null; None if not possible."""
         if not _has_number_lists(column) or len(self.lengths) != 1 or 0 in self.lengths:
             return None
         dtype = column.type.value_type.to_pandas_dtype()
@@ -58,7 +58,7 @@ def _has_number_lists(column: Any) -> bool:
 
 
 def survey_lists(columns: ArrowColumns, surveys: Sequence[ListSurvey]) -> None:
-    """Add the rows at hand to the survey of each column."""
+    """Update each column's ``ListSurvey`` with the rows currently in ``columns``."""
     for number, (survey, column) in enumerate(zip(surveys, columns.table().columns, strict=True)):
         survey.has_nulls |= column.null_count > 0
         if not pa.types.is_list(column.type) or column.null_count == len(column):
@@ -71,7 +71,7 @@ def survey_lists(columns: ArrowColumns, surveys: Sequence[ListSurvey]) -> None:
 
 
 def numpy_columns(columns: ArrowColumns) -> dict[str, Array]:
-    """An array of its own for each column. No integer is rounded."""
+    """Copy each column into a new NumPy array, without rounding any integer."""
     surveys = [ListSurvey() for _ in columns.types]
     survey_lists(columns, surveys)
     table, found = columns.table(), {}

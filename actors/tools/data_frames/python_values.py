@@ -1,4 +1,4 @@
-"""Values of Python programs as those of the graph: the types that Neo4j's driver takes, and more.
+"""Converts Python values to graph values: all types that Neo4j's driver accepts, and more.
 
 datetime.date, time, datetime, timedelta     the temporal types, also of subclasses
 NumPy scalars and arrays                     numbers, strings, temporal values; lists of them
@@ -72,7 +72,8 @@ _PLAIN = frozenset(
 )
 
 
-_day = lru_cache(maxsize=50_000)(Date.from_native)  # days recur, and are slow to make
+# Cached, because dates repeat and are slow to construct.
+_day = lru_cache(maxsize=50_000)(Date.from_native)
 
 
 def _of_other(value: Any) -> Any:

@@ -1,4 +1,4 @@
-"""Columns of numbers, Booleans, text, dates or embeddings, from a frame's buffers to a vector.
+"""Converts a frame's numbers, Booleans, text, dates or embeddings directly to typed vectors.
 
 A column of any other type gives a list with a Python value for each cell (``arrow_values.py``).
 """
@@ -19,7 +19,8 @@ from rayft.graph.values.vector import BoolArray, Kind, Vector
 
 __all__ = ["NANOS", "TypedCells", "arrow_vector", "pandas_vector"]
 
-NANOS = {"D": NANOS_PER_DAY, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}  # by unit
+# The nanoseconds in each unit of time.
+NANOS = {"D": NANOS_PER_DAY, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 _KINDS = {"b": Kind.BOOL, "i": Kind.INT, "u": Kind.INT, "f": Kind.FLOAT}
 _ARROW_TEXTS = ("string", "large_string", "string_view")
 _ARROW_NUMBERS = {
@@ -67,7 +68,7 @@ def arrow_vector(array: Any) -> Vector | None:
         return _arrow_moments(array)
     if name != "bool" and name not in _ARROW_NUMBERS:
         return _arrow_float_lists(array)
-    # From the buffers, because Arrow's own conversions to NumPy import pandas.
+    # Read the buffers directly, because Arrow's own conversions to NumPy import pandas.
     validity, data = array.buffers()
     rows = slice(array.offset, array.offset + len(array))
     if name == "bool":
@@ -137,7 +138,7 @@ def _of_moments(counts: Any, unit: str, zone: str | None, valid: BoolArray | Non
 
 def _texts(array: Any) -> list[str | None]:
     """The strings of an array. Arrow's ``to_pylist`` takes several times as long."""
-    if str(array.type) == "string_view":  # its bytes do not lie end to end
+    if str(array.type) == "string_view":  # this type's bytes are not contiguous
         return list(array.to_pylist())
     validity, offsets, data = array.buffers()
     rows = slice(array.offset, array.offset + len(array))

@@ -26,7 +26,8 @@ __all__ = [
 # An import stops after this many seconds without an answer. It can be started again.
 PATIENCE_SECONDS: Final = 120.0
 PAUSE_SECONDS: Final = 0.5
-_WARNINGS_MAX: Final = 20  # a warning names a length, which may differ in each batch
+# A limit is needed because a warning names a vector's length, which may differ in each batch.
+_WARNINGS_MAX: Final = 20
 
 T = TypeVar("T")
 
@@ -62,7 +63,7 @@ class Cluster:
     def __init__(self, driver: neo4j.Driver, database: str | None = None) -> None:
         self.driver = driver
         self._database = database
-        self.warnings: list[str] = []  # about the rows that were written
+        self.warnings: list[str] = []  # the server's warnings about the imported rows
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         """Run an autocommit statement, and return all its rows.
@@ -91,7 +92,7 @@ class Cluster:
         return self._repeated(lambda session: session.run(text).data())
 
     def run_once(self, text: str) -> None:
-        """Run a statement that commits as it goes, and so can have no id and is never sent again.
+        """Run a statement that commits in batches. It has no idempotency key, and is never retried.
 
         Raises:
             Neo4jError: the statement has failed; its message says which batches stay.
@@ -152,8 +153,9 @@ class _ScriptTransaction:
 
 
 def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:
-    """The notifications about a user's rows; the others are about an import's own statements."""
-    notes = summary.get("notifications") or summary.get("statuses") or ()  # by Bolt's version
+    """The notifications about the user's data, without those about the import's own statements."""
+    # The field's name depends on the Bolt version.
+    notes = summary.get("notifications") or summary.get("statuses") or ()
     return [n for n in notes if n.get("neo4j_code", n.get("code", "")).endswith(VECTOR_NOT_INDEXED)]
 
 
@@ -168,7 +170,7 @@ def rows_if_allowed(database: ImportTarget, query: str) -> list[list[Any]]:
 
 
 def stores_nested(database: ImportTarget | None) -> bool:
-    """Whether a database stores maps and nested lists. One that cannot be asked does not."""
+    """Whether a database stores maps and nested lists; False if that cannot be determined."""
     if database is None:
         return False
     try:

@@ -41,7 +41,7 @@ class Constraint:
     types: str  # the types that a type constraint allows, such as "INTEGER | STRING"
 
     def violation(self, values: Sequence[Any]) -> str:
-        """Why an entity with these values of the properties breaks the constraint by itself."""
+        """The error message if these values fail the existence or type check, or else ""."""
         if self.is_required and any(value is None for value in values):
             return self._message(f"must have {', '.join(self.properties)}")
         if self.types and first_of_other_type(self.types, Vector.objects([*values])) is not None:
@@ -49,7 +49,7 @@ class Constraint:
         return ""
 
     def duplicate(self, values: Sequence[Any]) -> str:
-        """The message for values that two entities would have."""
+        """The error message for values that violate uniqueness."""
         return self._message(f"would share {self._shown(values)} with another one")
 
     def _message(self, text: str) -> str:
@@ -131,7 +131,10 @@ class BatchCheck:
         self._updated: dict[Constraint, set[int]] = {c: set() for c in self._constraints}
 
     def refuse(self, batch: Batch, ids: IntArray, refused: dict[int, str]) -> None:
-        """Add rows to ``refused``. ``ids`` has the id that each row updates, or is negative."""
+        """Add each row that violates a constraint to ``refused``, with the reason.
+
+        ``ids`` has the id of the entity that each row updates, or a negative number for a new one.
+        """
         for one in self._constraints:
             kinds = [kind for kind, names in enumerate(batch.names) if one.owner in names]
             is_key = one.of_nodes and one.is_unique and batch.match_by == one.properties
@@ -141,7 +144,7 @@ class BatchCheck:
             is_meant = np.isin(batch.kinds, kinds)
             is_meant[list(refused)] = False
             if not batch.properties.keys() >= set(one.properties):
-                is_meant &= ids < 0  # the others keep their stored values
+                is_meant &= ids < 0  # check only new entities; existing ones keep their values
             rows = np.flatnonzero(is_meant)
             values = [list(map(row.get, one.properties)) for row in batch.take(rows).rows()]
             for place, reason in self._violations(one, values, ids[rows]):

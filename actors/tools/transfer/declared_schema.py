@@ -58,7 +58,8 @@ def fitted_to_graph_type(
     except Neo4jError as error:
         if not (error.code or "").startswith("Neo.ClientError."):
             raise
-        exists = False  # in a release before 0.7, or for a user who may not list constraints
+        # The server is older than 0.7, or the user may not list constraints.
+        exists = False
     if not exists:
         return list(tables)
     schema = _DeclaredSchema(database, is_closed)
@@ -81,7 +82,8 @@ class _DeclaredSchema:
         self._is_closed = is_closed
         self.implied: dict[str, list[str]] = {}
         self._ends: dict[str, list[str]] = defaultdict(lambda: ["", ""])
-        # By entity, label or type, and key: the declared type, which may be empty.
+        # ``_types[entity][label or type][property]`` is the declared type, or empty if there is
+        # none.
         self._types: dict[str, dict[str, dict[str, str]]] = {_NODE: {}, _RELATIONSHIP: {}}
         for kind, entity, (name,), keys, declared, label in database.run(_CONSTRAINTS, {}):
             types = self._types[entity].setdefault(name, {})
@@ -136,7 +138,7 @@ class _DeclaredSchema:
 
 
 def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict[str, str]]]:
-    """Yield each entity that a row names: its kind, its labels or type, and its keys by column."""
+    """Yield (NODE or RELATIONSHIP, labels or type, {column: property}) for each entity in a row."""
     mapping = table.mapping
     for one in (*mapping.ends, *mapping.references):
         if one.label and one.space is None:

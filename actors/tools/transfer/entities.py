@@ -58,7 +58,8 @@ class Skipped:
 
     origin: Origin
     reason: str
-    is_reference: bool = False  # the row's own node is imported all the same
+    # Only a foreign key was skipped, and the row's node is still imported.
+    is_reference: bool = False
 
     def __str__(self) -> str:
         return f"{self.origin}: {self.reason}"

@@ -34,8 +34,9 @@ __all__ = [
     "id_text",
 ]
 
-KEY_SEPARATOR: Final = "\x1f"  # between the parts of an id that has several columns
-GRAPH_IDS: Final = "\0graph"  # the id space of integers that are ids of the graph's nodes already
+KEY_SEPARATOR: Final = "\x1f"  # separates the parts of a composite key
+# The id space for values that are already internal node ids, and need no lookup.
+GRAPH_IDS: Final = "\0graph"
 _ROWS: Final = 10_000
 _CELLS_A_VALUE_MAX: Final = 16  # the most cells per value before a batch counts as sparse
 
@@ -45,7 +46,7 @@ class Matching(Enum):
 
     NEVER = auto()  # no look-up is made: each row is new
     UPDATE = auto()  # the existing entity gets the row's values
-    FIRST = auto()  # the same, but rows may repeat: the first one with each key counts
+    FIRST = auto()  # like UPDATE, but if several rows have the same key, the first one wins
     REMOVE = auto()  # rows with an empty foreign key: they only delete the old relationship
 
 
@@ -63,7 +64,8 @@ class Keys:
     """A column of ids from a file, which all belong to one id space."""
 
     space: str
-    # Texts, where a row is kept; or an array of integers, each of which stands for its text.
+    # The ids as strings, or as an array of integers, where 7 is the same id as "7". Only a rejected
+    # row may lack its string.
     values: Sequence[Any] | IntArray
     identity: NodeIdentity | None = (
         None  # how these nodes are found if the import has not made them
@@ -91,8 +93,8 @@ class Batch:
 
     file: str
     lines: IntArray
-    names: Sequence[Sequence[str]]  # sets of labels, or types of relationships, each alone
-    kinds: IntArray  # which of ``names`` each row has
+    names: Sequence[Sequence[str]]  # the distinct label sets, or one-element lists of types
+    kinds: IntArray  # each row's index into ``names``
     properties: dict[str, Vector]
     # For nodes, their own ids, without which no relationship can refer to them. For relationships,
     # the ids of both ends.
@@ -118,7 +120,7 @@ class Batch:
         return len(self.lines)
 
     def take(self, rows: npt.NDArray[Any]) -> Batch:
-        """Return a batch of the given rows, which are indices or a mask."""
+        """Return a batch of the rows that an index array or a Boolean mask selects."""
         numbers = np.arange(len(self))[rows]
         return replace(
             self,
@@ -197,7 +199,7 @@ def id_text(cell: Any) -> str:
     if type(cell) is int:
         return str(cell)
     if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):
-        cell = int(cell)  # as pandas writes whole numbers of a column with gaps
+        cell = int(cell)  # pandas writes 7 as 7.0 in a column with missing values
     return cell.hex() if isinstance(cell, (bytes, bytearray)) else text_of(cell)
 
 

@@ -50,7 +50,8 @@ _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
 # key.
 _PLACES_A_KEY_MAX: Final = 4
 _FIRST_NODES: Final = 5
-_ASKED_NAMES_MAX: Final = 16  # the most labels or types of a batch that get a query each
+# If a batch has more labels or types than this, a single query first finds out which of them exist.
+_ASKED_NAMES_MAX: Final = 16
 # How the text of a key begins, for each type other than integers, strings and UUIDs.
 _KEY_FORMS: Final = {
     "double": re.compile(r"-?[\dIN]"),
@@ -75,7 +76,8 @@ class ExistingMatches:
     """The existing nodes or relationships that match the rows of a batch."""
 
     ids: IntArray  # the id of each row's node or relationship; NOWHERE for a new one
-    stale: dict[int, list[int]] = field(default_factory=dict)  # relationships that a row replaces
+    # For each row, the ids of the relationships that it replaces.
+    stale: dict[int, list[int]] = field(default_factory=dict)
 
 
 class Existing:
@@ -86,8 +88,9 @@ class Existing:
         self._last_ids: dict[str, int] = {}
         # Keys that are looked up by a Cypher query, because the bulk lookup failed for them.
         self._asked_in_cypher: set[NodeIdentity] = set()
-        self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
-        self._taken: set[int] = set()  # relationships that a row without a key has found
+        # The ids of the nodes not yet matched to a keyless row, by label and hash of properties.
+        self._keyless: dict[str, dict[int, list[int]]] = {}
+        self._taken: set[int] = set()  # relationships already matched to a keyless row
 
     def nodes_with(self, keys: Keys) -> IntArray:
         """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
@@ -156,13 +159,14 @@ class Existing:
 
     def _note_new_names(self, batch: Batch) -> None:
         """Find with one query which labels or types of a batch the graph lacks."""
-        with suppress(Neo4jError):  # a user who may not call the procedure asks for each name
+        # If the user may not call the procedure, each name is queried separately later.
+        with suppress(Neo4jError):
             ((there,),) = self._database.run(_TYPES if batch.ends else _LABELS, {})
             for name in set(chain(*batch.names)).difference(there):
                 self._last_ids.setdefault(_pattern(batch, name), NOWHERE)
 
     def _last_id(self, pattern: str) -> int:
-        """The highest id of a label or type that the graph had at the first such look-up."""
+        """The highest id among the entities that match ``pattern``, cached from the first call."""
         if pattern not in self._last_ids:
             ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
             self._last_ids[pattern] = NOWHERE if last is None else last
@@ -171,7 +175,8 @@ class Existing:
     def _by_key(self, identity: NodeIdentity, texts: Sequence[str]) -> IntArray:
         names = [f"x.{quoted_name(name)}" for name in identity.properties]
         parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
-        # Lists for several properties would be looked up in all their combinations.
+        # Filter on only the key property with the most distinct values. With an IN list for each
+        # property, the server would look up every combination.
         different = [{part[n] for part in parts} for n in range(len(names))]
         best = max(range(len(names)), key=lambda n: len(different[n]))
         values = {"values": [v for t in different[best] for v in _values(t, identity.types[best])]}
@@ -276,7 +281,7 @@ def _scattered_end(batch: Batch) -> int:
 
 
 def _values(text: str, kind: str) -> list[Any]:
-    """The values that may stand for an id in the graph, where it may have another type."""
+    """The typed values that the id ``text`` may have in the graph, such as "7" and 7."""
     if len(text) < 19 and text.isdecimal() and kind in ("long", "string"):
         return [text, int(text)]
     values: list[Any] = [text]

@@ -1,4 +1,4 @@
-"""The files of an export: their form, their writers, and a target that is complete or absent."""
+"""Chooses an export's format and writer, and replaces the target only once it is complete."""
 
 from __future__ import annotations
 
@@ -34,17 +34,17 @@ ENDINGS: Final = {
 
 
 def form_of(target: Path) -> str | None:
-    """The form that a target's ending names: CSV for a folder, and None for an unknown ending."""
+    """The format for a target's file extension: CSV for a folder, and None if unknown."""
     ending = target.suffix.lower()
     return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
 
 
 def _check_target(target: Path, replace: bool, way_to_replace: str, force: bool) -> None:
-    """Refuse a target that an export must not take the place of.
+    """Raise if an export must not be written to ``target``.
 
-    Raises ``FileNotFoundError`` if its folder is missing. Raises ``FileExistsError`` without
-    ``replace`` for anything but an empty folder, and without ``force`` for a folder with other
-    files than an export's, and always for a database.
+    Raises ``FileNotFoundError`` if the parent folder is missing. Raises ``FileExistsError`` in
+    three cases: the target is a database; it is a folder with files that are not from an export,
+    and ``force`` is not set; or it exists, is not an empty folder, and ``replace`` is not set.
     """
     if not target.parent.is_dir():
         raise FileNotFoundError(f"the folder {target.parent} does not exist")
@@ -94,7 +94,7 @@ def replacing(
 ) -> Iterator[Path]:
     """Yield a temporary path beside the target, which replaces it on success.
 
-    Raises as ``_check_target`` does, also for what has come there during the export.
+    ``_check_target`` runs before and after the export, in case the target appears meanwhile.
     """
     _check_target(target, replace, way_to_replace, force)
     place = target.resolve() if target.is_dir() else target

@@ -23,7 +23,7 @@ __all__ = ["ExportReader", "one_state"]
 
 FETCH_ROWS: Final = 2_000
 
-# An import that is under way has records in the graph.
+# Skip the ``:RayftImport`` nodes, in which unfinished imports record their progress.
 _NODES: Final = """
 MATCH (n) WHERE NOT n:RayftImport RETURN id(n), labels(n), properties(n)
 """

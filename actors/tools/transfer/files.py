@@ -60,7 +60,8 @@ _BEGINNINGS: Final = {
 }
 _NO_DATA: Final = ("readme", "license", "licence")
 _DIGEST_BYTES: Final = 1 << 20
-# Labels or a type, and then an address, whose query may have equals signs and commas itself.
+# Matches ``[NAMES=]URL``, where NAMES are labels or a type. The URL's query string may itself
+# contain equals signs and commas.
 _NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
 
 Location = Path | SourceAddress
@@ -78,7 +79,8 @@ class Files:
     nested: bool = False  # whether the database stores maps and nested lists
     # The delimiters and dialects that a mapping has saved, by the name of a file or table.
     layouts: dict[str, MappingOptions] = field(default_factory=dict)
-    queries: dict[Path, Mapping[str, str]] = field(default_factory=dict)  # of SQLite files, by name
+    # For each SQLite file, the SQL queries to import, by table name.
+    queries: dict[Path, Mapping[str, str]] = field(default_factory=dict)
     external: ExternalSources | None = None  # without it, only plain local files are read
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
@@ -99,7 +101,7 @@ class Files:
     ) -> None:
         """Open one input: a group of files, a folder, or a database.
 
-        ``kind`` and ``names`` are given by its flag, if any.
+        ``kind`` and ``names`` (labels or a type) come from ``--nodes`` or ``--relationships``.
         """
         first, count = group[0], len(self.tables)
         if len(group) == 1 and isinstance(first, SourceAddress) and not first.has_files:
@@ -341,8 +343,8 @@ def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
 def name_of(paths: Sequence[Path], flags: str, interrupted: Container[str] = ()) -> str:
     """The name of an import: a digest of its files' contents and its flags.
 
-    Releases up to 0.6.0 hashed only both ends of each file. An import that one of them has begun is
-    among the ``interrupted`` under that name, and keeps it.
+    Releases up to 0.6.0 hashed only the start and the end of each file. If that older digest is in
+    ``interrupted``, it is returned, so that the interrupted import can be resumed.
     """
     digest = hashlib.sha256(flags.encode())
     for path in paths:

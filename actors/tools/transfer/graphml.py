@@ -51,7 +51,7 @@ _PIECE: Final = 1 << 20
 
 
 class GraphMLWriter:
-    """Writes a graph as GraphML. The body waits in another file until the keys are known."""
+    """Writes a graph as GraphML. The body is spooled to a file until all keys are known."""
 
     def __init__(self, file: IO[str]) -> None:
         self._file = file
@@ -101,7 +101,7 @@ class GraphMLWriter:
 
     def _datum(self, key: tuple[str, str, str], text: str) -> str:
         identity = self._keys.setdefault(key, f"d{len(self._keys)}")
-        # A carriage return would come back as a line feed.
+        # Escape carriage returns, which an XML parser would turn into line feeds.
         safe = escape(_allowed(text), {"\r": "&#13;"})
         return f'<data key="{identity}">{safe}</data>'
 
@@ -125,7 +125,7 @@ class _Key:
     name: str
     type: str
     element: str = "all"  # "node", "edge" or "all"
-    default: str | None = None  # for elements without such data
+    default: str | None = None  # the value for elements that have no data for this key
 
 
 @dataclass(slots=True)
@@ -157,7 +157,7 @@ class _GraphmlParser:
         parser.EntityDeclHandler = self._entity
 
     def feed(self, data: bytes) -> list[_Element]:
-        """Parse the next bytes, and return the elements that end in them. Empty bytes end it."""
+        """Parse more bytes, and return the elements that they complete. Pass ``b""`` at the end."""
         self.found = []
         try:
             self._parser.Parse(data, not data)
@@ -225,7 +225,8 @@ class GraphMLSource:
                 continue
             labels = properties.pop(_LABELS, None)
             key = element.attributes.get("id", "")
-            # Exports of Rayft and APOC number their nodes; other programs' ids are data.
+            # Keep the GraphML id as a property, except in exports of Rayft and APOC. Those have the
+            # attribute ``labels``, and their ids are only sequence numbers.
             if "labels" not in element.attributes and properties.setdefault("id", key) != key:
                 properties.setdefault("graphml_id", key)
             if labels is None:

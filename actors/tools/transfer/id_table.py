@@ -1,9 +1,10 @@
 """Maps the ids in an import's files to the ids of nodes in the graph.
 
-There may be any number of ids. So the table is a file that is mapped into memory, and the operating
-system decides how much of it stays there. It is a hash table with open addressing. A row has three
-numbers: 128 bits that stand for an id, and the number of its node among those that were accepted.
-The ids in the graph are kept as runs of consecutive ones, of which a batch of new nodes is one.
+The number of ids is unbounded, so the table is a memory-mapped file, and the operating system
+decides how much of it stays in memory. It is a hash table with open addressing. A slot has three
+64-bit integers: two for the id's 128-bit fingerprint, and one for the node's sequence number in the
+import. Sequence numbers map to graph ids through runs of consecutive ids; a batch of new nodes
+forms one run.
 
 The 128 bits of a short id are its own bytes. Those of a longer one are two 64-bit hashes, so
 collisions are negligible. Hashes and slots depend on secrets, so nobody can choose ids that
@@ -26,14 +27,16 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["NOWHERE", "IdTable"]
 
-# Instead of an id: there is no such node, or it was refused.
+# The placeholder for the id of a node that does not exist, or was rejected.
 NOWHERE: Final = -1
 _FIRST_SIZE: Final = 1 << 16
 _SHORT: Final = 15  # the most bytes of an id that is stored inline; byte 16 has the length
 _MASKS: Final = np.array([(1 << 8 * size) - 1 for size in range(8)] + [-1], np.int64)
 _FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
 _TENS: Final = 10 ** np.arange(1, 19)
-_FREE: Final = 0  # marks a free slot, as in a new file; so node numbers are stored plus one
+# Marks a free slot, since a new file is filled with zeros. Node numbers are therefore stored plus
+# one.
+_FREE: Final = 0
 
 
 class IdTable:
@@ -46,7 +49,7 @@ class IdTable:
         self._count = 0  # the number of keys
         # For each run of consecutive ids: the number of its first node, and that node's id.
         self._runs = np.empty((0, 2), np.int64)
-        self.known = 0  # nodes whose ids are known
+        self.known = 0  # the number of nodes whose graph ids are recorded
 
     def __enter__(self) -> IdTable:
         return self
@@ -61,9 +64,7 @@ class IdTable:
         return np.asarray(np.memmap(path, np.int64, "w+", shape=(size, 3)))
 
     def add(self, keys: Keys, first: int) -> BoolArray:
-        """Enter the file ids of nodes, number the new ones from ``first``, and return which are
-        new.
-        """
+        """Insert file ids, numbering new ones from ``first``. Returns a mask of the new ones."""
         names = _names(keys)
         self._make_room(len(names))
         places, fresh = self._enter(names)
@@ -153,7 +154,7 @@ def _places(names: npt.NDArray[np.int64], size: int) -> IntArray:
 
 
 def _in_utf8(texts: Sequence[str]) -> tuple[bytes, IntArray, IntArray]:
-    """All texts in UTF-8 with a zero behind each, and the start and the length of each."""
+    """Concatenate the texts as NUL-terminated UTF-8. Returns (data, starts, lengths)."""
     data = "\0".join(texts).encode("utf-8", "surrogatepass") + b"\0"
     ends = np.flatnonzero(np.frombuffer(data, np.uint8) == 0)
     if len(ends) != len(texts):  # some texts contain NUL
@@ -181,7 +182,7 @@ def _names(keys: Keys) -> npt.NDArray[np.int64]:
         data, starts, lengths = _in_digits(values)
     else:
         data, starts, lengths = _in_utf8(keys.texts())
-    # The eight bytes from each place on.
+    # An overlapping view of the data, in which ``words[i]`` is the eight bytes at offset i.
     words = np.ndarray(len(data) + 9, "<i8", data + bytes(16), strides=(1,))
     found = np.empty((len(values), 2), np.int64)
     for half in range(2):

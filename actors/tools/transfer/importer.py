@@ -63,14 +63,14 @@ __all__ = [
 BATCH_BYTES: Final = 4 * 2**20
 SKIPPED_KEPT: Final = 1_000  # the most skipped rows whose lines are kept for the report
 SHOWN_MAX: Final = 20  # the examples that a report shows for each kind of problem
-_NODES: Final = 1  # the phases, as the records name them
+_NODES: Final = 1  # the two phases of an import, as stored in its progress records
 _RELATIONSHIPS: Final = 2
-_REFUSED: Final = -3  # in place of an id, for a row that a check would leave out
+_REFUSED: Final = -3  # the placeholder id of a row that a dry run rejects
 
 T = TypeVar("T")
 
-# Writes the rows of a batch, and its record. ``first`` is the first id of what the batch created:
-# of relationships only if the record says ``merged``.
+# Writes the rows of a batch, and its progress record. ``first`` is the id of the first entity that
+# the batch created. For relationships, it is valid only if the record has ``merged`` set.
 _WRITE: Final = """
 CALL {procedure}($rows) YIELD first
 CREATE (p:RayftImport) SET p = $record, p.first = first
@@ -88,7 +88,7 @@ MATCH (p:RayftImport {import: $import, phase: $phase}) RETURN properties(p) ORDE
 _RECORD: Final = """
 MATCH (p:RayftImport {import: $import, phase: $phase, place: $place}) RETURN p.first
 """
-# How releases up to 0.6.0 refuse a batch that has matrices.
+# The error text with which releases up to 0.6.0 reject embeddings encoded as matrices.
 _UNKNOWN_MATRICES: Final = f"cannot read these rows: write set of version {MATRIX_VERSION},"
 # Errors that a single row can cause. Any other error would affect every row.
 OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
@@ -105,14 +105,15 @@ class ImportReport:
 
     nodes: int = 0  # the number of created nodes
     relationships: int = 0
-    existing: int = 0  # rows that found their node or relationship in the graph
+    existing: int = 0  # rows that matched an existing node or relationship
     replaced: int = 0  # relationships that were deleted because a foreign key has changed
     resumed: int = 0  # rows that earlier runs had dealt with
-    statements: dict[str, int] = field(default_factory=dict)  # by script
+    statements: dict[str, int] = field(default_factory=dict)  # the statement count of each script
     skipped_count: int = 0
     skipped_references: int = 0  # the part of ``skipped_count`` that are references
-    skipped: list[Skipped] = field(default_factory=list)  # the first ones
-    left_out: dict[str, list[int]] = field(default_factory=dict)  # all their lines, by file
+    skipped: list[Skipped] = field(default_factory=list)  # the first ``SKIPPED_KEPT`` skipped rows
+    # The line numbers of all skipped rows, by file.
+    left_out: dict[str, list[int]] = field(default_factory=dict)
 
     def skip(self, row: Skipped) -> None:
         self.skipped_count += 1
@@ -159,10 +160,12 @@ class _BatchWork:
     """A batch of an import, with its matches in the graph and its rejected rows."""
 
     batch: Batch
-    matches: ExistingMatches  # ``ids`` also takes those of the nodes that are created
+    matches: ExistingMatches  # its ``ids`` later also get the ids of newly created nodes
     lost: dict[int, str]  # rows that are left out, and why
-    ends_were_there: bool = False  # whether deleting the import's nodes would leave relationships
-    # The rows whose node gets the values of their foreign key.
+    # Whether some end nodes predate the import. If so, deleting the imported nodes would not undo
+    # these relationships.
+    ends_were_there: bool = False
+    # The rows whose foreign key values are stored as properties of their node.
     keeping: IntArray = field(default_factory=lambda: np.arange(0))
 
     def skipped(self) -> Iterator[Skipped]:
@@ -198,8 +201,8 @@ class Importer:
         self._skipped_max = skipped_max
         self._progress = progress
         self._existing = Existing(cluster)
-        self._has_old_nodes = False  # whether rows have found nodes that were there
-        self._sends_matrices = True  # until a server has refused them
+        self._has_old_nodes = False  # whether any row has matched an existing node
+        self._sends_matrices = True  # cleared once an older server rejects matrices
         self.report = ImportReport()
 
     def run(self, sources: Sequence[ImportInput], *, tracks_ids: bool = True) -> ImportReport:
@@ -264,29 +267,30 @@ class Importer:
         keeps = np.zeros(len(nodes), np.bool_)
         keeps[list(work.lost)] = True
         for name, values in work.batch.key_values.items():
-            if work.batch.matching is Matching.REMOVE:  # a key of several columns, filled in part
+            # Keep the values of a composite key that is only partly filled.
+            if work.batch.matching is Matching.REMOVE:
                 keeps |= ~values.null_mask()
             if self._has_old_nodes:
                 keeps |= np.isin(nodes, self._existing.nodes_having(nodes, name))
         return np.flatnonzero(keeps & (nodes >= 0))
 
     def _resume(self, record: dict[str, Any], work: _BatchWork, start: int) -> int:
-        """Apply an earlier run's record to the rows from ``start`` on, and return their number."""
+        """Account for the rows from ``start`` on that an earlier run wrote. Returns their count."""
         count: int = record["count"]
         if "reason" in record:
             work.matches.ids[start] = NOWHERE
             self._skip(Skipped(work.batch.origin(start), record["reason"]))
         else:
             self._count(record)
-            if record["made"] == count:  # otherwise the rows have found their nodes again
+            # If the batch created only some of its rows, the lookup has already found all their
+            # ids.
+            if record["made"] == count:
                 work.matches.ids[start : start + count] = record["first"] + np.arange(count)
         self.report.resumed += count
         return count
 
     def _send(self, phase: int, place: int, work: _BatchWork, start: int, stop: int) -> None:
-        """Write the rows ``start`` to ``stop`` of the batch that begins at row ``place`` of its
-        phase.
-        """
+        """Write a batch's rows ``start`` to ``stop``. ``place`` is its row offset in the phase."""
         if _matrix_bytes(work.batch, start, stop) > BATCH_BYTES and stop - start > 1:
             self._send_halves(phase, place, work, start, stop)
             return
@@ -314,7 +318,7 @@ class Importer:
                 return
             statement = _WRITE.format(procedure=MERGE_ROWS if merged else CREATE_ROWS)
             answer = self._cluster.run(statement, {"record": record, "rows": data}, name)
-        except (Neo4jError, GraphError) as error:  # the latter: a value that cannot be written
+        except (Neo4jError, GraphError) as error:  # GraphError: a value cannot be encoded
             if self._sends_matrices and _UNKNOWN_MATRICES in str(error.message):
                 self._sends_matrices = False
                 self._send(phase, place, work, start, stop)
@@ -332,7 +336,8 @@ class Importer:
             self._skip(Skipped(work.batch.origin(start), reason))
             return
         if phase == _NODES:
-            ((first,),) = answer or self._cluster.run(_RECORD, key)  # no row: it was done before
+            # A batch that was already applied returns no row, so its progress record is read.
+            ((first,),) = answer or self._cluster.run(_RECORD, key)
             work.matches.ids[new] = first + np.arange(len(new))
         self._count(record)
 
@@ -372,7 +377,7 @@ def check(sources: Sequence[ImportInput], database: ImportTarget | None) -> Impo
         for batch in distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
             ids, new = counted(batch)
             report.nodes += new
-            # New nodes get ids that no node of a graph has.
+            # Nothing is written, so new nodes get placeholder ids above any real id.
             ids = np.where(ids == NOWHERE, 2**48 + table.known + np.arange(len(ids)), ids)
             table.add_graph_ids(np.maximum(ids, NOWHERE))
         for batch in with_ends(chain.from_iterable(s.relationships() for s in sources), table):
@@ -432,7 +437,7 @@ def _looked_up(batch: Batch, existing: Existing | None, report: ImportReport) ->
 
 
 def _matrix_bytes(batch: Batch, start: int, stop: int) -> int:
-    """The least encoded size of the embeddings in some rows, without encoding them."""
+    """A lower bound on the encoded size of the embeddings in the rows ``start`` to ``stop``."""
     columns = [column for column in batch.properties.values() if isinstance(column, FloatLists)]
     return sum(4 * one.width * int((~one.null_mask()[start:stop]).sum()) for one in columns)
 

@@ -1,4 +1,4 @@
-"""Statements as the tools of Neo4j 2 to 4 exported them, in the words of today's Cypher.
+"""Rewrites scripts that the tools of Neo4j 2 to 4 exported into current Cypher.
 
 ``apoc.export.cypher`` wrote for neo4j-shell by default, whose BEGIN, COMMIT and SCHEMA AWAIT end
 with their line. The import chooses its own transactions, so these are dropped. A parameter that
@@ -23,7 +23,8 @@ _SHELL_LINES: Final = re.compile(
 _PARAMETER: Final = re.compile(r":param\s+`?(\w+)`?\s*=>\s*([^\r]+)")
 _TEXT: Final = r"""(?:'[^'\\]*'|"[^"\\]*")"""
 _TEXTS: Final = rf"\[((?:\s*{_TEXT}\s*,?)+)\]"
-# A relationship between bare variables, or quoted text, which may look like one.
+# Matches a relationship between bare variables, as in ``create _1-[:T]->_2``. Quoted text is
+# matched too, so that its contents are skipped.
 _DUMPED_LINK: Final = re.compile(
     r"""(?m)^create (_\d+)(-\[.*\]->)(_\d+)(?=\r?$)"""
     r"""|`[^`]*`|"(?:[^"\\]|\\[\s\S])*"|'(?:[^'\\]|\\[\s\S])*'"""
@@ -53,7 +54,7 @@ def _with_parentheses(dump: re.Match[str]) -> str:
 
 _REWRITES: Final[dict[str, str | Callable[[re.Match[str]], str]]] = {
     r"CREATE\s+BTREE\s+INDEX\b": "CREATE RANGE INDEX",
-    # These options only say how a B-tree holds points.
+    # Drop the B-tree options, which only configure how points are indexed.
     rf"({_SCHEMA}.*)\sOPTIONS\s*\{{.*(?:native-btree-1\.0|lucene\+native-3\.0).*\}}\Z": r"\1",
     r"CALL\s+db\.awaitIndex\(['\"]:.*\)\Z": "CALL db.awaitIndexes()",
     rf"CALL\s+db\.index\.fulltext\.create(Node|Relationship)Index\(\s*({_TEXT})\s*,\s*{_TEXTS}\s*,"

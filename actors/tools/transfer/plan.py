@@ -1,4 +1,4 @@
-"""An import of files from its mappings to its report, for the command, the handle and the page.
+"""Plans and runs an import of files, for the command line, the handle and the web page.
 
 ``files.find_files`` opens the files, ``propose_for`` proposes their mappings, ``ImportPlan.of``
 takes a proposal without questions, and ``carried_out`` imports. Nothing here prints or asks.
@@ -40,7 +40,7 @@ __all__ = [
     "saved_proposal",
 ]
 
-SKIPPED_MAX: Final = 1000  # rows that an import may leave out, unless its user says otherwise
+SKIPPED_MAX: Final = 1000  # the default limit on skipped rows (``--bad-tolerance``)
 # The number of a script's statements that are parsed before the first write. Longer scripts are
 # dumps, and parsing them whole would double their time.
 _CHECKED_STATEMENTS: Final = 500
@@ -58,7 +58,7 @@ def propose_for(
 
 
 def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
-    """The mappings that a file gives to the tables, with a note on each table that it lacks."""
+    """Build a proposal from a mapping file, with a note for each table that it does not list."""
     tables = [named.table for named in files.tables]
     proposal = Proposal(saved.mappings(tables))
     used = [table for table, _ in proposal.tables]
@@ -76,7 +76,7 @@ class ImportPlan:
     is_guessed: bool
     append: bool
     notes: list[str]
-    offers: list[Choice]  # further graphs that flags would make of the tables
+    offers: list[Choice]  # suggested flags that would extract more nodes from the tables
 
     @classmethod
     def of(
@@ -88,7 +88,10 @@ class ImportPlan:
         append: bool,
         spelling: Callable[[Choice], str] = str,
     ) -> ImportPlan:
-        """Raises ``FileProblem`` if the proposal has questions, with the flag for each answer."""
+        """Build the plan for a proposal.
+
+        If the proposal has open questions, raises ``FileProblem`` with the flag for each answer.
+        """
         if proposal.questions:
             lines = ["nothing was imported, because the files are ambiguous:"]
             for question in proposal.questions:
@@ -110,26 +113,28 @@ class ImportPlan:
         return sources_of(self.tables, self.files.graphs)
 
     def late_notes(self) -> list[str]:
-        """The notes that reading the rows has added. Under a saved mapping, all notes come late."""
+        """The notes that arose while the rows were read. With a saved mapping, all notes do."""
         tables = dict.fromkeys(mapped.table for mapped in self.tables if mapped.table.is_declared)
         notes = (f"{table.origin}: {note}" for table in tables for note in table.notes)
         return [note for note in notes if note not in self.notes]
 
     @property
     def row_count(self) -> int:
-        """About how many rows are read, for the progress."""
+        """An estimate of the number of rows to read, for the progress bar."""
         rows = sum(t.table.row_count * (1 + len(t.mapping.references)) for t in self.tables)
         return rows + sum(graph.lines for graph in self.files.graphs)
 
     @property
     def meaning(self) -> str:
-        """A text that is equal for imports that make the same rows of the same files."""
+        """A canonical text of the mappings and options, which is hashed into the import's name."""
         mappings = [table.mapping for table in self.tables]
         options = self.options
         parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
         text = msgspec.json.encode(parts, order="deterministic").decode()
         for unused in (',"properties":[]', ',"trims_members":false', ',"keeps_misfits":false'):
-            text = text.replace(unused, "")  # an import of an earlier release keeps its name
+            # Omit newer fields at their defaults, so that an import begun by an earlier release
+            # keeps its name.
+            text = text.replace(unused, "")
         return text + " without extra columns" * options.ignore_extra_columns
 
     def save(self, path: Path) -> None:
@@ -156,7 +161,7 @@ def carried_out(
     confirm: Callable[[ImportPlan], None] = lambda plan: None,
     is_upload: bool = False,
 ) -> Iterator[ImportReport]:
-    """Import by a plan, or continue with it, and yield the report.
+    """Run or resume the import of a plan, and yield the report.
 
     The records of the progress are deleted when the block ends: by then the user has the report.
     ``confirm`` is called before the first write, and may raise.
@@ -165,7 +170,9 @@ def carried_out(
         FileProblem: no rows were imported.
         ImportStopped: what was imported stays, and the message says how to go on.
     """
-    meaning = plan.meaning  # taken first, so that an import resumes after a new graph type
+    # Computed before the plan is adapted, so that the import can resume after the graph type has
+    # changed.
+    meaning = plan.meaning
     plan = plan.fitted_to(cluster)
     found, encoding = plan.files, plan.options.encoding
     # Like an upload, a downloaded script is in a new folder each time.
@@ -207,7 +214,10 @@ def carried_out(
 
 
 def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
-    """Whether these imports were interrupted. Raises ``FileProblem`` if another one was."""
+    """Whether one of the imports ``names`` was interrupted, and so is being resumed.
+
+    Raises ``FileProblem`` if an import with any other name was interrupted.
+    """
     cut_off = unfinished(cluster)
     if others := [files for name, files in cut_off.items() if name not in names]:
         raise FileProblem(

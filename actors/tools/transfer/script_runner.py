@@ -111,7 +111,7 @@ class ScriptRunner:
         self.resumed = 0
 
     def run(self, progress: Callable[[], None]) -> int:
-        """Run the statements that no earlier run has done, and return the number of all.
+        """Run the statements that no earlier run has done. Returns the script's statement count.
 
         Raises:
             ImportStopped: a statement failed; the message has its line.

@@ -41,7 +41,8 @@ class _ImpliedNodes:
 
     def nodes(self) -> Iterator[Batch]:
         seen: dict[tuple[str, str], int] = {}
-        for with_properties in (True, False):  # the first row with an id makes its node
+        # The first row with an id creates the node, so references with properties go first.
+        for with_properties in (True, False):
             for table in self._tables:
                 yield from table.implied_nodes(seen, with_properties)
 
@@ -144,8 +145,9 @@ def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Non
                 {},
             )
         except Neo4jError as error:
-            # An index on the key finds nodes as well, and is not for an import to drop. A user
-            # who may write rows may lack the right to change the schema.
+            # Two errors are tolerated. An existing index on the key finds nodes just as well, and
+            # an import must not drop it. And a user who may write rows may lack the privilege to
+            # change the schema.
             if not (error.code or "").endswith(("IndexAlreadyExists", "Forbidden")):
                 raise FileProblem(
                     f"{', '.join(key)} cannot be the key of :{label}: {error.message} Choose "

@@ -26,7 +26,7 @@ DELIMITER: Final = ";"
 def member_texts(value: Any) -> list[Any] | None:
     """The texts of a list's members, as ``parse_list`` takes them; ``None`` for other values."""
     if isinstance(value, (bytes, bytearray)):
-        return [str(byte if byte < 128 else byte - 256) for byte in value]  # as Java's bytes
+        return [str(byte if byte < 128 else byte - 256) for byte in value]  # signed, as in Java
     if is_driver_vector(value) or type(value) is NumberVector:
         return [text_of(member) for member in value.to_native()]
     if not isinstance(value, list):

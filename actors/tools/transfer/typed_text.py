@@ -54,7 +54,8 @@ __all__ = [
 ANY: Final = "any"
 JSON: Final = "json"
 TYPE_KEY, VALUE_KEY = "$type", "$value"
-# The type of a map that has just these two keys itself. Its value is a list of pairs.
+# The ``$type`` that escapes a user's map whose only keys are "$type" and "$value". The map is
+# written as a list of pairs.
 PAIRS: Final = "map"
 
 
@@ -99,16 +100,18 @@ class TextConventions:
     """The conventions for reading lists, dates and numbers from text."""
 
     array_delimiter: str = ";"
-    dates: str = ""  # "dmy" or "mdy": the order in 01/02/2024
-    decimal: str = ""  # "," or ".": what 1,234 and 1.234 mean
+    dates: str = ""  # "dmy" or "mdy": the order of day and month in a date like 01/02/2024
+    decimal: str = ""  # the decimal separator, "," or "."
     timezone: str = "Z"  # the default for times without a zone
     nulls: frozenset[str] = frozenset()  # cells that stand for a missing value
 
 
 DEFAULT_READING: Final = TextConventions()
-# As the ``decimal`` of a column of integers: 2.000 may be 2 or 2000, and is refused.
+# A value for ``TextConventions.decimal`` in integer columns. With it, "2.000" is rejected, since it
+# may mean 2 or 2000.
 UNKNOWN_DECIMAL: Final = "?"
-# As an array delimiter: a semicolon without a backslash before it. Other backslashes are text.
+# A value for ``array_delimiter``: split at each semicolon that has no backslash before it. Other
+# backslashes are ordinary text.
 ESCAPABLE_SEMICOLON: Final = "\\;"
 
 _INTEGER: Final = re.compile(r"[+-]?\d+")
@@ -139,7 +142,8 @@ _FALSE: Final = ("false", "no", "0", "f", "n")
 def _integer(text: str, reading: TextConventions) -> int:
     text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
     if not _INTEGER.fullmatch(text):
-        whole = _WHOLE.fullmatch(text)  # as spreadsheets and pandas write columns with gaps
+        # Accept "12.0", which spreadsheets and pandas write in columns with missing values.
+        whole = _WHOLE.fullmatch(text)
         if whole is None or _GROUPED.fullmatch(text):
             if _GROUPED.fullmatch(text):
                 return _grouped_integer(text, reading)
@@ -226,7 +230,7 @@ def _date(text: str, reading: TextConventions) -> Date:
         raise ValueError(
             f"{text!r} is a spreadsheet's serial date number: format the column as dates there"
         )
-    # A spreadsheet gives dates a time when they are copied.
+    # Strip a midnight time, which a spreadsheet adds to dates when they are copied.
     return temporal_parse.parse_date(re.sub(r"(?<=\d)T00:00(:00(\.0+)?)?$", "", iso))
 
 
@@ -263,7 +267,7 @@ def parse_json_form(form: Any) -> Any:
 
 
 def checked_nested(value: Any) -> Any:
-    """Return a value that may be nested as it is stored. Raises ``ValueError`` if it cannot be."""
+    """Convert a possibly nested value to its stored form. Raises ``ValueError`` if invalid."""
     try:
         return property_value(value, nested=True)
     except GraphError as error:

@@ -63,10 +63,10 @@ def id_at_start(cluster: ImportTarget, name: str) -> int:
 
 
 def first_imported_id(cluster: ImportTarget, *, of_nodes: bool = True) -> int:
-    """The lowest id of a node that an interrupted import has created; without one, above all ids.
+    """The lowest id that an interrupted import has created, or 2**62 if there is none.
 
-    A proposal ignores such nodes, so that the next run of that import gets the same mapping.
-    Relationships have a recorded id only if they may lie between older nodes.
+    A proposal ignores the entities from this id on, so that the resumed import gets the same
+    mapping. The ids of relationships are recorded only if they may connect older nodes.
     """
     ((first,),) = cluster.run(_FIRST_IMPORTED, {"phase": 1 if of_nodes else 2})
     return 2**62 if first is None else int(first)

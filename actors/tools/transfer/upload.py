@@ -4,7 +4,7 @@ Its input is a line of JSON from the gateway (``_UploadLogin``), a line from the
 (``_UploadRequest``), and the contents of the files, one after another. Its output is lines of JSON:
 any number with ``progress``, and then one with ``proposal``, ``report`` or ``error``.
 
-The files come from a client, and are read on a server's host. So the process yields to the server,
+The files come from a client, and are read on a server's host. So the process runs at low priority,
 and has limits on its memory and on the size of its files.
 """
 
@@ -57,7 +57,7 @@ class _UploadedFile(msgspec.Struct):
 
 class _UploadRequest(msgspec.Struct):
     files: Annotated[list[_UploadedFile], msgspec.Meta(min_length=1, max_length=_FILES_MAX)]
-    flags: str = ""  # as for the command
+    flags: str = ""  # the flags of ``rayft import``, as one string
     run: bool = False  # otherwise the mapping is only proposed
 
 
@@ -159,7 +159,7 @@ def _say(**line: Any) -> None:
 
 def _main() -> None:
     os.nice(10)
-    with suppress(OSError, ValueError):  # macOS has only the first
+    with suppress(OSError, ValueError):  # of these settings, macOS supports only RLIMIT_FSIZE
         for kind in (resource.RLIMIT_FSIZE, resource.RLIMIT_DATA):
             resource.setrlimit(kind, (limits.UPLOAD_PROCESS_BYTES_MAX,) * 2)
         Path("/proc/self/oom_score_adj").write_text("1000")
@@ -174,7 +174,7 @@ def _main() -> None:
         _say(error=error.message)
     except (FileProblem, ImportStopped, DriverError, OSError, ValueError) as error:
         _say(error=str(error))
-    sys.stdin.buffer.read()  # to end with unread input would reset the connection
+    sys.stdin.buffer.read()  # exiting with unread input would reset the connection
 
 
 if __name__ == "__main__":

@@ -8,9 +8,9 @@ The source's address may come to belong to another cluster, such as an empty one
 lost one; ``source.py`` decides whether that one is followed. A copy that the source cannot
 continue is made anew. It is dropped only if this process has followed it at the present source.
 
-An error of one database is reported, and the database is tried again later. The following ends only
-if the default database, or the only chosen one, does not follow. The standby cluster is told what
-is behind (``databases/standby_reports.py``).
+An error in one database is reported, and the database is retried later. Replication ends only if
+the default database, or the only chosen one, no longer follows the source. The lag of each database
+is reported to the standby cluster (``databases/standby_reports.py``).
 """
 
 from __future__ import annotations
@@ -66,7 +66,8 @@ __all__ = ["StandbyCluster"]
 
 # The pause after a round in which nothing was behind.
 POLL_SECONDS: Final = 0.25
-# The pause between two readings of the directory, or ten times as long as a reading takes.
+# The minimum pause between two reads of the source's list of databases. After a slow read, the
+# pause is ten times the duration of that read.
 DIRECTORY_SECONDS: Final = 5.0
 # After this time, a database that could not be followed is tried again.
 AGAIN_SECONDS: Final = 30.0
@@ -100,15 +101,17 @@ class StandbyCluster:
         self._lags: dict[str, Lag] = {}
         self._last: StandbyReport | None = None  # the newest report that the standby has
         self._report_due = 0.0
-        self._round_ended = ""  # when all databases last had their turn
+        self._round_ended = ""  # when the last pass over all databases ended
         self._confirmed = ""
         # Databases that took over individually; --replace does not apply to them.
         self._taken_over: set[str] = set()
-        self._failed: dict[str, tuple[str, float]] = {}  # why, and when to try again
+        # By database name: the last error, and the time of the next attempt.
+        self._failed: dict[str, tuple[str, float]] = {}
         self._stopped: set[str] = set()  # the databases that are stopped at the source
-        self._compare_at: dict[str, float] = {}  # for those, when their next turn is
-        self._kept: set[str] = set()  # copies here of databases that the source lacks
-        self._leaderless: dict[str, str] = {}  # by name: which further group has no leader
+        self._compare_at: dict[str, float] = {}  # when each stopped database is next compared
+        self._kept: set[str] = set()  # the standby's copies of databases that the source lacks
+        # The databases whose group has no leader or was lost, each with a message that says so.
+        self._leaderless: dict[str, str] = {}
         self._cluster = ""  # the source's id
         self._wanted = DatabaseDirectory(())
         self._directory_due = 0.0
@@ -118,10 +121,10 @@ class StandbyCluster:
     def run(
         self, *, replace: bool, report: Callable[[str], None], confirmed: str = ""
     ) -> Iterator[StandbyProgress]:
-        """Follow without end, and yield the lag of all databases together after each round.
+        """Replicate forever, and yield the total lag after each pass over the databases.
 
-        ``confirmed`` is the code with which a person has allowed what ``check_source`` refuses.
-        Raises ``NotFollowing``, or the ``Neo4jError`` of a refusal that waiting cannot mend.
+        ``confirmed`` is the code from ``--confirm``, which overrides a refusal by ``check_source``.
+        Raises ``NotFollowing``, or a ``Neo4jError`` that is not transient.
         """
         self._report, self._replace, self._confirmed = report, replace, confirmed
         try:
@@ -143,7 +146,7 @@ class StandbyCluster:
             self._publish(structs.replace(last, trouble=reason[:REASON_CHARS_MAX] + since))
 
     def _publish(self, report: StandbyReport) -> None:
-        with suppress(DriverError, Neo4jError):  # the standby notices a report that is too old
+        with suppress(DriverError, Neo4jError):  # if this fails, the standby sees a stale report
             exchange_reports(self._target, report)
             self._last, self._report_due = report, time.monotonic() + REPORT_SECONDS
 
@@ -187,12 +190,13 @@ class StandbyCluster:
     # ----------------------------------------------------------------- one database
 
     def _try(self, record: DatabaseRecord) -> StandbyProgress | None:
-        """Take a step in one database; None if it is not followed at present."""
+        """Replicate one batch for a database. Returns None if it is not followed at present."""
         name = record.name
         _, again_at = self._failed.get(name, ("", 0.0))
         if time.monotonic() < max(again_at, self._compare_at.get(name, 0.0)):
             return None
-        if text := self._leaderless.get(name):  # a step would hold up the databases of all groups
+        # Waiting for this group's leader would hold up the databases of all other groups.
+        if text := self._leaderless.get(name):
             self._lags[name] = Lag(name, reason=text)
             self._note_failure(name, text, 0.0)
             return None
@@ -288,7 +292,8 @@ class StandbyCluster:
         self._leaderless = {
             **_without_leader(self._source, theirs, "source"),
             **_without_leader(self._target, ours, "standby"),
-            # Such a database is empty, and the standby may have its only copy.
+            # A database of a lost group is empty at the source. The standby may have the only copy
+            # of its data.
             **{one.name: "it was lost with its group" for one in theirs if one.lost_group},
         }
         unguarded = self._lags.get(SYSTEM_DATABASE)
@@ -311,7 +316,9 @@ class StandbyCluster:
             self._command(SET_FALLBACK)
 
     def _carry_denials(self, ours: DatabaseDirectory, known: Lag | None) -> None:
-        """Give the copies their denials. ``known`` is what was missing the last time."""
+        """Replicate the source's denials. ``known`` is the last problem, not to be reported
+        twice.
+        """
         present = {(one.name, one.uuid) for one in ours}
         copies = {one.name for one in self._wanted if (one.name, one.uuid) in present}
         if lag := self._denials.carry(copies - self._taken_over):
@@ -331,7 +338,7 @@ class StandbyCluster:
         self._begun, self._failed, self._taken_over = {}, {}, ended - {only}
 
     def _lag_of(self, record: DatabaseRecord, ours: DatabaseDirectory) -> Lag | None:
-        """A database's last known lag, before its next turn."""
+        """A database's last known lag. Forgets its replication state if the standby has no copy."""
         if ours.named(record.name) is None:
             self._begun.pop(record.name, None)  # somebody may have dropped its copy
             self._standbys.pop(record.name, None)
@@ -373,7 +380,10 @@ class StandbyCluster:
         self._kept = kept
 
     def _is_gone(self, name: str) -> bool:
-        """Ask the source's leader, since SHOW DATABASES answers without one, too."""
+        """Whether the source's leader confirms that no database has this name any more.
+
+        SHOW DATABASES is no proof, because a server answers it even without a leader.
+        """
         try:
             ((found,),) = run_statement(self._source, name, "CALL db.info() YIELD name", {})
         except Neo4jError as error:
@@ -397,7 +407,7 @@ class StandbyCluster:
             self._command(statement, name=record.name)
         for alias in set(present.aliases) - set(record.aliases):
             holder = self._wanted.named(alias)
-            if holder is None or holder.name == alias:  # otherwise it only gets another target
+            if holder is None or holder.name == alias:  # otherwise the alias is only redirected
                 self._command("DROP ALIAS $alias IF EXISTS FOR DATABASE", alias=alias)
         for alias in set(record.aliases) - set(present.aliases):
             holder = ours.named(alias)
@@ -411,7 +421,7 @@ class StandbyCluster:
 def _without_leader(
     driver: neo4j.Driver, directory: DatabaseDirectory, side: str
 ) -> dict[str, str]:
-    """The names of the databases in further groups that have no leader, each with that reason."""
+    """Map each database whose group has no leader to a message. The first group is not checked."""
     if not (further := [record for record in directory if record.group]):
         return {}
     rows = run_statement(driver, SYSTEM_DATABASE, "SHOW DATABASES", {})

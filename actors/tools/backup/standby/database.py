@@ -70,7 +70,8 @@ LEADER_ONLY_SECONDS: Final = 30.0
 _STATUS: Final = "CALL rayft.changes.status() YIELD mode, newest, following"
 
 T = TypeVar("T")
-# Reads from the source, with a timeout in seconds for its statements; None: the server's own.
+# A function that reads from the source. It takes a session, and a statement timeout in seconds or
+# None for the server's default.
 Read = Callable[[neo4j.Session, float | None], T]
 
 
@@ -89,9 +90,9 @@ class StandbyProgress:
     transactions: int
     seconds: float
     applied: int  # the transactions applied since the start
-    databases: int = 1  # how many are followed
+    databases: int = 1  # the number of databases that are followed
     skipped: tuple[str, ...] = ()  # the databases that are not followed at present
-    lags: tuple[Lag, ...] = ()  # all that is behind, the worst first
+    lags: tuple[Lag, ...] = ()  # the lagging databases, the worst first
 
 
 class Standby:
@@ -117,18 +118,20 @@ class Standby:
         self.applied = 0
         self._claimed = False  # whether this object has stopped the target's writes
         self._caught_up_at = time.monotonic()
-        self._goal = 0, self._caught_up_at  # the source's newest transaction at some time
+        # The source's newest transaction number, and when it was read. Once the standby has applied
+        # that transaction, it counts as up to date as of that time.
+        self._goal = 0, self._caught_up_at
         self._leader_only_until = 0.0
 
     # ----------------------------------------------------------------- beginning
 
     def claim(self, *, replace: bool) -> bool:
-        """Stop the writes of clients here, and return whether the database needs a ``copy``.
+        """Block client writes on the standby, and return whether the database needs a ``copy``.
 
         It may be called again after an error. Raises ``NotFollowing``, and what the driver raises.
         """
         following = self.followed()
-        if self._claimed and not following:  # its clients may have written since
+        if self._claimed and not following:  # the standby's clients may have written since
             raise NotFollowing("it has taken over")
         if not following or (replace and following != self._address):
             values = {"source": self._address, "replace": replace}
@@ -147,7 +150,8 @@ class Standby:
         with temporary_file() as file:
 
             def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
-                # Any server may make the backup, but not one that captures no changes yet.
+                # Any server may make the backup if it already captures changes. Otherwise
+                # ``_current`` raises.
                 if not is_stopped:
                     _current(session, timeout)
                 rows = session.run("BACKUP DATABASE", BackupRequest().parameters())
@@ -187,7 +191,7 @@ class Standby:
         return True
 
     def newest(self) -> int:
-        """The number of the newest transaction here."""
+        """The number of the standby's newest transaction."""
         return int(self._row(self._target, _STATUS)[1])
 
     def followed(self) -> str:
@@ -195,7 +199,7 @@ class Standby:
         return str(self._row(self._target, _STATUS)[2] or "")
 
     def take_over(self) -> str:
-        """End the following so that clients can write, and return the source's address."""
+        """Stop following the source so that clients can write, and return the source's address."""
         following = self.followed()
         if not following:
             raise NotFollowing("it does not follow another database")
@@ -226,7 +230,7 @@ class Standby:
         return self._progress()
 
     def compare(self) -> StandbyProgress:
-        """Take the place of ``step`` for a source that is stopped, and answers only for backups."""
+        """Compare digests in place of ``step``: a stopped source database only serves backups."""
         if self._digest(self._source) != self._digest(self._target):
             raise CopyOutdated("it was stopped at the source before all changes had come")
         return StandbyProgress(0, 0.0, self.applied)
@@ -240,7 +244,7 @@ class Standby:
             return read_backup_head(FileReader(*read_parts([first]), MAGIC)).digest
 
     def position(self) -> str:
-        """The identifier of the newest change here."""
+        """The identifier of the standby's newest change."""
         return str(self._row(self._target, "CALL db.cdc.current()")[0])
 
     def _read_changes(self, read: Read[T]) -> T:
@@ -269,7 +273,9 @@ class Standby:
         newest = self._read_source(_newest)
         own, now = self.newest(), time.monotonic()
         behind = max(0, newest - own)
-        if not behind or own >= self._goal[0]:  # under steady writes, some are always on their way
+        # Under steady writes the standby is always a little behind, so the lag in seconds is
+        # measured from the last ``_goal`` that it has reached.
+        if not behind or own >= self._goal[0]:
             self._caught_up_at, self._goal = self._goal[1] if behind else now, (newest, now)
         return StandbyProgress(behind, now - self._caught_up_at, self.applied)
 
@@ -342,7 +348,7 @@ def run_statement(
 
 
 def cluster_id(driver: neo4j.Driver) -> str:
-    """The id of a cluster, which a copy of its graphs does not have."""
+    """The id of a cluster. Another cluster with a copy of the same graphs has a different id."""
     with driver.session(database=SYSTEM_DATABASE) as session:
         values = {"after": -1, "archived": 0, "archived_ms": 0}
         return str(session.run("BACKUP LOG", values).single(strict=True)["cluster"])

@@ -1,4 +1,4 @@
-"""Gives a standby the denials of its source, and finds those that cannot hold there.
+"""Copies the source's DENY privileges to a standby, and reports those not enforced there.
 
 Users, roles and grants are each cluster's own. But a denial that the standby lacks would open data
 to somebody who could not read it before. Denials are added as a restore adds them
@@ -39,12 +39,14 @@ class Denials:
     def __init__(self, source: neo4j.Driver, target: neo4j.Driver) -> None:
         self._there = partial(run_statement, source, SYSTEM_DATABASE)
         self._here = partial(run_statement, target, SYSTEM_DATABASE)
-        self._sent_for: object = None  # both clusters' state at the last send; sends are audited
+        # The state of both clusters when denials were last sent. Each request is audited, so
+        # nothing is sent again until this state changes.
+        self._sent_for: object = None
 
     def carry(self, names: Collection[str]) -> Lag | None:
         """Add the denials on these databases to the standby, and return what is still missing.
 
-        Raises ``DriverError`` if a cluster is away.
+        Raises ``DriverError`` if a cluster is unreachable.
         """
         try:
             remedies = self._carry(names)
@@ -57,7 +59,7 @@ class Denials:
         return _lag(f"denials of the source are not enforced here without {listed(remedies)}")
 
     def _carry(self, names: Collection[str]) -> list[str]:
-        """Returns the statements that the standby needs for the source's roles with denials."""
+        """Send the denials. Returns the CREATE ROLE and GRANT ROLE statements still needed."""
         request = json.decode(self._there(_DENIALS, {})[0][0], type=AccessRequest)
         pairs = tuple(pair for pair in request.databases if pair[1] in names)
         if not pairs:
@@ -85,7 +87,7 @@ def _roles_by_user(run: _Run) -> dict[str, set[str]]:
 
 
 def _deny_commands(run: _Run) -> set[str]:
-    """A cluster's denials as every release with privileges can tell them."""
+    """A cluster's DENY commands, read in a way that every release with privileges supports."""
     with suppress(Neo4jError):
         return {one for (one,) in run("SHOW PRIVILEGES AS COMMANDS", {}) if one.startswith("DENY")}
     return set()

@@ -1,9 +1,9 @@
 """Decides whether a standby may follow the cluster that answers at its source's address.
 
-Following replaces and drops data here. ``--replace`` allows that, but it may stand in a service
-file, where nobody has decided anything when the command starts again. So two cases need a code that
-holds for that one situation: the source is another cluster, and lacks what the copies here have; or
-this cluster has taken over, and has been written to since.
+Following replaces and drops data on the standby. ``--replace`` allows that, but the flag may be in
+a service file, and so be passed at every restart without anybody's decision. Two cases therefore
+need a confirmation code that is valid only for that situation: the source is a different cluster
+that lacks the standby's data; or the standby has taken over, and has been written to since.
 """
 
 from __future__ import annotations
@@ -30,7 +30,10 @@ __all__ = ["check_source", "exchange_reports", "standbys_of"]
 
 
 def exchange_reports(driver: neo4j.Driver, new: StandbyReport | None = None) -> Reports:
-    """Read the reports that a cluster has, or else give it a new one. Older versions have none."""
+    """Store the standby report ``new`` in a cluster, or without ``new`` return its stored reports.
+
+    Older versions store no reports.
+    """
     values = {"report": new and json.encode(new)}
     try:
         ((found,),) = run_statement(driver, SYSTEM_DATABASE, "RESTORE DATABASE STATUS", values)
@@ -42,7 +45,7 @@ def exchange_reports(driver: neo4j.Driver, new: StandbyReport | None = None) -> 
 
 
 def standbys_of(source: neo4j.Driver, target: neo4j.Driver, only: str) -> dict[str, Standby]:
-    """A ``Standby`` for each of the target's databases that is online, or for ``only`` that one."""
+    """A ``Standby`` for each online database of the target, or just for the one named ``only``."""
     ours = read_directory(partial(run_statement, target))
     names = (one.name for one in ours if one.online and (not only or only.lower() in one.names))
     return {name: Standby(source, "", target, name) for name in names}
@@ -55,7 +58,10 @@ def check_source(
     last: StandbyReport | None,
     confirmed: str,
 ) -> None:
-    """Raise ``NotFollowing`` unless the source in ``wanted`` may be followed after ``last``."""
+    """Raise ``NotFollowing`` if following the source in ``wanted`` is unsafe and not confirmed.
+
+    ``last`` is the standby's last report, which names its previous source.
+    """
     if wanted.source_cluster_id == cluster_id(target):
         raise NotFollowing(f"the servers at {wanted.source} belong to the same cluster")
     is_known = last is not None and last.source_cluster_id == wanted.source_cluster_id
@@ -81,7 +87,7 @@ def _danger_after_take_over(
     for theirs in exchange_reports(source).values():
         has_our_data = theirs.source_cluster_id == own_id and theirs.only in ("", last.only)
         if has_our_data and theirs.taken_over_at is not None and theirs.time_ms > last.time_ms:
-            return ""  # the two clusters change places again
+            return ""  # a failback: the source followed this cluster, and then took over
     positions = sum(one.newest() for one in standbys_of(source, target, last.only).values())
     if is_known and positions == last.taken_over_at:
         return ""

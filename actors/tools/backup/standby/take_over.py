@@ -1,4 +1,4 @@
-"""Lets a standby take writes, and says what it lacks.
+"""Promotes a standby so that it accepts writes, and reports which data it may lack.
 
 A take-over is never refused for being behind, and never waits for the source, which is usually
 lost. The standby's last reports say what was behind. A source that still answers is compared
@@ -27,9 +27,9 @@ __all__ = ["TakenOver", "compare_with_source", "take_over"]
 
 @dataclass(frozen=True, slots=True)
 class TakenOver:
-    """The databases that take writes now."""
+    """The result of a take-over: the databases that now accept writes."""
 
-    sources: dict[str, str]  # the address that each has followed
+    sources: dict[str, str]  # the address of each database's former source
     # For each copied database: a change identifier and its number.
     positions: dict[str, tuple[str, int]]
     reports: list[StandbyReport]
@@ -52,7 +52,7 @@ class TakenOver:
 
 
 def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
-    """End the following of all databases, or of one. Raises ``NotFollowing`` if there is none."""
+    """Promote all standby databases, or ``only`` one. Raises ``NotFollowing`` if none follows."""
     standbys = standbys_of(target, target, only)
     only = next(iter(standbys), only) if only else ""
     stored = exchange_reports(target).values()
@@ -78,7 +78,7 @@ def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
 def compare_with_source(
     source: neo4j.Driver, target: neo4j.Driver, taken: TakenOver, *, has_all: bool
 ) -> list[Lag]:
-    """Fetch the source's last denials, and return what it still has beyond the standby.
+    """Copy the source's latest denials, and return how far each database is behind the source.
 
     ``has_all`` says that the standby was to follow all databases.
     """

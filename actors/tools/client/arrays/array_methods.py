@@ -19,7 +19,7 @@ __all__ = ["ArrayMethods"]
 
 
 class ArrayMethods:
-    """A base of ``Database``."""
+    """The mixin of ``Database`` with the methods that return arrays."""
 
     _aside: Aside
     _runner: QueryRunner

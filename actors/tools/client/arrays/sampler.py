@@ -34,7 +34,7 @@ _ANY_CHANGE = "CALL rayft.branch.diff() YIELD change RETURN change LIMIT 1"
 
 
 class SamplerMethods:
-    """A base of ``Sampler``."""
+    """The base class that implements the methods of ``Sampler``."""
 
     database: Handle
     _selection: Selection
@@ -188,7 +188,8 @@ class SamplerMethods:
         await self.__aexit__(None, None, None)
 
     def _read(self, procedure: str, **options: Any) -> Pages:
-        # Any server that has the branch has all of it, so the leader need not be asked.
+        # A frozen sampler's branch never changes, so any server that has it can answer without
+        # asking the leader.
         level = "bookmark" if self._is_frozen else True
         try:
             return self._selection.read(self.database._runner, level, procedure, **options)

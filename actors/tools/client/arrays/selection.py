@@ -59,7 +59,7 @@ class Selection:
         if labels or types or keys:
             pattern = f"(n{labels and ':'}{labels})-[{types and ':'}{types}]->()"
             text = f"EXPLAIN MATCH {pattern} RETURN [{keys}]"
-            with suppress(QueryError):  # the call itself says what is wrong
+            with suppress(QueryError):  # the actual procedure call reports any error
                 runner.run(text, {}, QueryOptions(True, timeout=self._timeout))._report(text, None)
 
     def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
@@ -83,7 +83,7 @@ class Selection:
             time.sleep(pause)
 
     def subgraph(self, pages: Pages, batch_size: int | None = None) -> Subgraph:
-        """Join the answer of ``subgraph`` or ``sample``. Raises ``FrameError``."""
+        """Build a ``Subgraph`` from pages of ``subgraph`` or ``sample``. Raises ``FrameError``."""
         nodes, edges = joined_ids(pages["nodes"]), joined_ids(pages["edges"])
         return Subgraph(
             nodes,

@@ -37,7 +37,7 @@ T = TypeVar("T")
 
 
 class Refusal(Neo4jError):
-    """A ``QueryError`` as the import pipeline expects it, which otherwise uses Neo4j's driver."""
+    """Wraps a ``QueryError`` as a ``Neo4jError``, which is what the import pipeline catches."""
 
     code = message = ""
 
@@ -50,10 +50,10 @@ class Refusal(Neo4jError):
 
 
 class BatchWriter:
-    """Runs an import's statements on a handle, as the ``Database`` of ``transfer/cluster.py``.
+    """Runs an import's statements on a handle, like ``Cluster`` in ``transfer/cluster.py``.
 
-    If the coroutine that waits for it is cancelled, it finishes the batch and refuses the next one.
-    Statements without a name go on working, so that an import can remove its records.
+    If the awaiting coroutine is cancelled, the current batch finishes and the next is refused.
+    Statements without an idempotency key still run, so that an import can delete its records.
     """
 
     def __init__(self, runner: QueryRunner) -> None:
@@ -62,7 +62,9 @@ class BatchWriter:
         WORK.set(None)
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        """Run a statement and return its rows. Without a ``name`` it must be safe to repeat.
+        """Run a statement and return its rows.
+
+        ``name`` is an idempotency key. Without one, the statement must be safe to repeat.
 
         Raises ``Refusal`` and ``NotReachable``.
         """

@@ -1,4 +1,4 @@
-"""The graph or a query's rows into files, by the writers of ``rayft export``."""
+"""Exports the graph or a query's rows to files, using the writers of ``rayft export``."""
 
 from __future__ import annotations
 

@@ -150,7 +150,8 @@ def _location(given: str | os.PathLike[str]) -> Location:
     path = Path(given).expanduser()
     if path.exists():
         return path
-    if re.search(r"\w:/", str(path)) or has_password(str(path)):  # no message repeats a password
+    # The path looks like an address and may contain a password, so the error omits it.
+    if re.search(r"\w:/", str(path)) or has_password(str(path)):
         raise FrameError(
             "pass an address as a string that begins with its scheme. Nothing was written."
         )

@@ -60,7 +60,8 @@ _EXAMPLES_MAX: Final = 3
 _DEFAULT_KEY: Final = "id"
 _MISSING_NODES: Final = ("raise", "create", "skip")
 _SKIP: Final = "missing_nodes='skip' leaves such rows out"
-# Columns that number nodes, or hold their ids. No attribute has a NUL in its name.
+# The names of internal columns for node numbers and endpoint ids. The NUL keeps them from colliding
+# with the user's attributes.
 _NUMBER, _START, _END = "\0number", "\0start", "\0end"
 
 Mapped = list[tuple[Table, TableMapping]]
@@ -82,7 +83,7 @@ def import_nodes(
 def refresh_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
 ) -> RefreshSummary:
-    """Make a label equal to the rows of a frame, for ``Database.refresh_nodes``."""
+    """Synchronize a label's nodes with the rows of a frame, for ``Database.refresh_nodes``."""
     frame = _KeyedFrame(source)
     mapping = _node_mapping(frame, _labels(label), key)
     if not mapping.key:
@@ -122,7 +123,8 @@ def import_relationships(
     with _database(runner) as database:
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         report = _import(database, [(table, mapping)], append)
-    created = report.relationships_created  # its ``matched`` also counts the ends that were found
+    # ``report.matched`` is not used, because it also counts the end nodes that were found.
+    created = report.relationships_created
     return ImportSummary(report.nodes_created, created, count - created, frame.row_count - count)
 
 
@@ -135,7 +137,7 @@ def refresh_relationships(
     missing_nodes: str,
     options: RefreshOptions,
 ) -> RefreshSummary:
-    """Make a type equal to the rows of a frame, for ``Database.refresh_relationships``."""
+    """Synchronize a relationship type with a frame, for ``Database.refresh_relationships``."""
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source)
     with _database(runner) as database, notebook_progress(frame.row_count) as progress:
@@ -227,7 +229,8 @@ class _KeyedFrame:
         self._keys: dict[str, Sequence[Any]] = {}
         self._types: dict[str, str] = {}
         self.row_count = self._frame.row_count
-        self.is_blank = not (self.row_count or self._frame.readers)  # an empty list names no key
+        # A blank frame, such as an empty list, has no columns in which to find the key.
+        self.is_blank = not (self.row_count or self._frame.readers)
 
     def keys(self, given: Any) -> tuple[str, ...]:
         """Read the key columns that an argument names, and return their names."""
@@ -262,7 +265,8 @@ class _KeyedFrame:
             kinds = set(map(type, values)) - {type(None)}
         self._keys[name] = values
         if kinds in ({int}, {str}):
-            with suppress(OverflowError):  # the pipeline names the row
+            # The import pipeline reports an overflow later, with its row.
+            with suppress(OverflowError):
                 self._keys[name] = TypedCells(Vector.from_values(values))
         self._types[name] = "long" if kinds == {int} else "string" if kinds == {str} else NATIVE
 
@@ -270,7 +274,7 @@ class _KeyedFrame:
         return tuple(self._types[name] for name in names)
 
     def replace_ends(self, ends: Sequence[Reference], ids: Sequence[IntArray]) -> None:
-        """Put the columns ``_START`` and ``_END`` in place of those that name the ends."""
+        """Replace the end nodes' key columns with their node ids, in ``_START`` and ``_END``."""
         named = {name for end in ends for name in end.columns}
         readers = {name: read for name, read in self._frame.readers.items() if name not in named}
         self._frame = Frame(readers, self.row_count)
@@ -290,7 +294,7 @@ class _KeyedFrame:
         return cells.vector.data if isinstance(cells, TypedCells) and cells.vector.typed else None
 
     def ids(self, names: Sequence[str]) -> tuple[BoolArray, Keys]:
-        """Which rows have all parts of an id, and those ids as the pipeline compares them."""
+        """A mask of the rows with a value in every key column, and the keys of those rows."""
         filled = ~np.logical_or.reduce([self._gaps(name) for name in names])
         values: Sequence[Any] | IntArray | None = self._integers(names[0])
         if values is None or len(names) > 1:
@@ -326,7 +330,7 @@ class _KeyedFrame:
             )
 
     def columns(self, unstored: Sequence[str] = ()) -> dict[str, ImportColumn]:
-        """How the mapping reads the keys. The other columns are properties as they are."""
+        """The mapping entries of the key columns. Other columns become properties unchanged."""
         return {
             name: ImportColumn("" if name in unstored else name, type=kind)
             for name, kind in self._types.items()
@@ -373,7 +377,7 @@ def _reference(database: ImportTarget, frame: _KeyedFrame, end: Any, create: boo
 def _node_of_each_row(
     database: ImportTarget, frame: _KeyedFrame, end: Reference, missing_nodes: str
 ) -> IntArray:
-    """Look up one end of all rows. A row that lacks it and may be skipped gets ``NOWHERE``."""
+    """Look up the node id for one end of each row. A row to be skipped gets ``NOWHERE``."""
     if missing_nodes != "skip":
         frame.refuse_gaps(end.columns, _SKIP)
     filled, keys = frame.ids(end.columns)

@@ -10,7 +10,7 @@ from rayft.actors.tools.client.display.notebook import CellOutput, notebook_cell
 
 __all__ = ["notebook_progress", "with_progress"]
 
-# Work that ends sooner shows no bar.
+# The bar appears only after the work has run for this many seconds.
 FIRST_SECONDS = 1.0
 UPDATE_SECONDS = 0.25
 
@@ -44,7 +44,7 @@ def notebook_progress(total: int, unit: str = "rows") -> Iterator[Callable[..., 
 
 
 def with_progress(parts: Iterable[bytes]) -> Iterator[bytes]:
-    """Pass on the parts of a file, and show how many bytes they have had so far."""
+    """Yield the parts of a file unchanged, and show a running count of their bytes."""
     with notebook_progress(0, "bytes") as advance:
         for part in parts:
             advance(len(part))

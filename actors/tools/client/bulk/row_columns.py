@@ -21,7 +21,7 @@ def lacking_columns(statement: str, columns: Collection[str]) -> Iterator[str]:
     """Yield a warning for each missing column; none if the statement rebinds ``row``."""
     try:
         nodes = list(all_nodes(parse(f"WITH row\n{statement}")))
-    except GraphError:  # the server reports it
+    except GraphError:  # the server will report the syntax error
         return
     if any(map(_rebinds_row, nodes)):
         return

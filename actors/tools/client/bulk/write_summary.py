@@ -12,7 +12,8 @@ from rayft.actors.tools.client.display.warned import is_warning, warn_of
 
 __all__ = ["WriteSummary", "WriteTally"]
 
-_NOTIFICATIONS_MAX: Final = 100  # a warning may name values, and so differ in each batch
+# A limit is needed because a warning may contain values, and so differ in each batch.
+_NOTIFICATIONS_MAX: Final = 100
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,9 +40,10 @@ class WriteTally:
     """Adds up the answers to the batches of one statement."""
 
     counts: Counter[str] = field(default_factory=Counter)  # "rows", and the counters of Bolt
-    notifications: dict[str, Mapping[str, Any]] = field(default_factory=dict)  # by their texts
+    # Keyed by description, to remove duplicates.
+    notifications: dict[str, Mapping[str, Any]] = field(default_factory=dict)
     columns: set[str] = field(default_factory=set)  # the columns seen in the rows
-    lacking: list[str] | None = None  # the warnings about columns, once they were given
+    lacking: list[str] | None = None  # warnings about missing columns; None until checked
 
     def add(self, rows: list[dict[str, Any]], answer: Mapping[str, Any]) -> None:
         self.counts["rows"] += len(rows)
@@ -60,7 +62,7 @@ class WriteTally:
                 self.notifications[note.get("description", "")] = note
 
     def check_columns(self, statement: str, columns: Collection[str]) -> None:
-        """Warn before the first write, so that the graph is unchanged if the warning raises."""
+        """Warn of missing columns before any write, in case warnings are raised as errors."""
         self.lacking = list(_lacking(statement, columns))
         for text in self.lacking:
             warnings.warn(text, stacklevel=4)

@@ -35,12 +35,16 @@ _IMPORT: Final = re.compile(r'^import (\{[^}]*\}) from "([\w./]+)";$', re.MULTIL
 _EXPORT: Final = re.compile(r"^export ((?:async )?(?:function\*?|class|const) (\w+))", re.MULTILINE)
 _COMMENT: Final = re.compile(r"^\s*(//.*|/\*[\s\S]*?\*/)$", re.MULTILINE)
 
-# Frames share no storage. By these numbers a label has one colour in all pictures of a notebook.
+# The colour number of each label. Iframes share no storage, so the numbers are kept here to give a
+# label the same colour in all pictures of a notebook.
 _label_numbers: dict[str, int] = {}
 
 
 def graph_picture(entities: Sequence[Node | Relationship], *, is_part: bool) -> str:
-    """A frame with these entities; empty if none is a node. ``is_part``: the result has more."""
+    """The HTML of an iframe that draws these entities; empty if there is no node among them.
+
+    ``is_part`` says that the result has more entities than these.
+    """
     nodes = [one for one in entities if isinstance(one, Node)][:_NODES_MAX]
     if not nodes:
         return ""
@@ -54,7 +58,7 @@ def graph_picture(entities: Sequence[Node | Relationship], *, is_part: bool) -> 
 
 
 def schema_picture(counts: Mapping[str, int], links: Sequence[tuple[str, str, str]]) -> str:
-    """A frame whose nodes are labels. ``links`` has a start, a type and an end for each arrow."""
+    """An iframe that draws each label as a node, and each (start, type, end) as an arrow."""
     if not counts:
         return ""
     frequent = dict(sorted(counts.items(), key=lambda item: -item[1])[:_NODES_MAX])
@@ -86,7 +90,7 @@ def _frame(content: Mapping[str, Any], labels: Iterable[str], height: int) -> st
         f'<script type="application/json" id="content">{data}</script>'
         f'<script type="module">{_script()}</script></body></html>'
     )
-    # In single quotes, the many double ones of the scripts and the data stay short.
+    # ``srcdoc`` is single-quoted, so the many double quotes in scripts and data need no escaping.
     source = escape(document, quote=False).replace("'", "&#39;")
     style = f"display:block;width:100%;height:{height}px;border:0"
     return (
@@ -97,9 +101,9 @@ def _frame(content: Mapping[str, Any], labels: Iterable[str], height: int) -> st
 
 @cache
 def _script() -> str:
-    """The module ``embedded.js`` and all that it imports as one script, each in a scope of its own.
+    """Bundle ``embedded.js`` and its imports into one script, with a scope for each module.
 
-    A frame without an address cannot import files.
+    The iframe has no URL, so it cannot import files.
     """
     scopes: dict[str, str] = {}
 

@@ -35,13 +35,13 @@ _PLAN_STYLE: Final = "white-space:pre;overflow-x:auto;line-height:1.25;margin:4p
 
 @dataclass(frozen=True, slots=True)
 class Preview:
-    """What is known of a result without reading it."""
+    """The parts of a result that can be displayed without consuming its rows."""
 
     fields: Sequence[str]
-    rows: Sequence[Row]  # the next ones
-    unread: int  # rows that have arrived and were not read
-    is_counted: bool  # no more will arrive
-    read: int  # rows that the program has read before these
+    rows: Sequence[Row]  # the next unread rows
+    unread: int  # the number of rows received but not yet read
+    is_counted: bool  # whether all rows have arrived, so that ``unread`` is exact
+    read: int  # the number of rows that the program has already read
     summary: Mapping[str, Any]
     remark: str  # why rows or the plan are missing
 
@@ -77,7 +77,7 @@ def result_text(result: Preview) -> str:
 
 
 def _cell_text(value: Any) -> str:
-    # In a list, a text has its quotes, which tell "1" from 1.
+    # Format the value inside a list, so that a string gets quotes and "1" differs from 1.
     return short_text([value], _CELL_CHARS_MAX)[1:].removesuffix("]").translate(CONTROLS)
 
 
@@ -101,7 +101,7 @@ def result_html(result: Preview) -> str:
 
 
 def table_html(fields: Sequence[str], rows: Sequence[Row], chars_max: int = _CELL_CHARS_MAX) -> str:
-    """A table in which numbers and their headings stand on the right."""
+    """An HTML table, with numeric columns and their headings right-aligned."""
     sides = [
         "right" if any(type(row[place]) in (int, float) for row in rows) else "left"
         for place in range(len(fields))

@@ -19,7 +19,7 @@ from rayft.actors.tools.client.display.notebook import CellOutput, notebook_cell
 
 __all__ = ["indicator", "is_watched", "running"]
 
-# A statement that ends sooner shows nothing.
+# The indicator appears only after a statement has run for this many seconds.
 FIRST_SECONDS = 1.0
 UPDATE_SECONDS = 0.25
 
@@ -43,7 +43,7 @@ def running(work: Callable[[], T]) -> T:
 
 @contextmanager
 def indicator() -> Iterator[None]:
-    """Show the time of a block that takes long. Blocks that overlap share one indicator."""
+    """Show the elapsed time of a slow ``with`` block. Overlapping blocks share one indicator."""
     ticker, block = _ticker, object()
     try:
         ticker.enter(block)
@@ -67,13 +67,13 @@ class _TerminalLine:
 
 
 class _Ticker:
-    """Updates the indicator for as long as any block lasts."""
+    """Updates the elapsed time on screen while any ``indicator()`` block is active."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._begun: dict[object, float] = {}  # when each block began, the oldest first
         self._output: CellOutput | _TerminalLine = _TerminalLine()
-        self._context = contextvars.Context()  # in which a kernel knows the cell
+        self._context = contextvars.Context()  # tells the Jupyter kernel which cell to update
         self._thread: threading.Thread | None = None
 
     def enter(self, block: object) -> None:

@@ -59,7 +59,7 @@ def note_line(note: Mapping[str, Any]) -> str:
 
 
 def note_html(line: str) -> str:
-    """A line such as that of ``note_line`` for a notebook."""
+    """Render a notification line from ``note_line`` as HTML for a notebook."""
     return f'<div {NO_FORMULAS} style="{_NOTE_STYLE}">{escape(line)}</div>'
 
 

@@ -19,7 +19,7 @@ __all__ = ["Row", "table_lines"]
 
 Row = Sequence[Any]
 
-# Rows from which a table takes the widths of its columns.
+# The number of rows that are read at a time to choose the column widths.
 SAMPLE_ROWS: Final = 1_000
 # A longer word, such as a URL, may be broken. Numbers, times and element ids are shorter.
 _WORD_WIDTH_MAX: Final = 60
@@ -85,7 +85,9 @@ def _longest_word(text: str) -> int:
 
 
 def _fitted(wanted: Sequence[int], needed: Sequence[int], room: int) -> list[int]:
-    """Widths between ``needed`` and ``wanted`` that fit. The widest columns give way first."""
+    """Column widths between ``needed`` and ``wanted`` that fit ``room``; the widest shrink
+    first.
+    """
 
     def capped(cap: int) -> list[int]:
         return [max(least, min(most, cap)) for least, most in zip(needed, wanted, strict=True)]

@@ -20,7 +20,7 @@ __all__ = ["is_below_cell", "is_warning", "warn_of"]
 _REMEMBERED_MAX: Final = 1_000
 
 _log = logging.getLogger("rayft.notifications")
-_told: set[tuple[int | None, str]] = set()  # a notebook's cell, and a line
+_told: set[tuple[int | None, str]] = set()  # (notebook cell, text) of each warning shown
 
 
 def warn_of(summary: Mapping[str, Any], caller: FrameType | None) -> None:

@@ -1,8 +1,9 @@
 """The graph of another database, read once over Bolt into a temporary file.
 
-The file makes a ``ImportInput`` of a database that may change and has no fixed order. It also lets
-the import say what cannot be copied before it writes anything, and it keeps the transaction on the
-other database as short as reading takes. Memory holds one block of rows at a time.
+An ``ImportInput`` must yield the same rows each time it is read. A live database may change and has
+no fixed order, so it is copied to a file first. The copy also lets the import report unsupported
+data before it writes anything, and keeps the transaction on the source short. Memory holds one
+block of rows at a time.
 
 A block is a compressed run of MessagePack rows. Values that MessagePack lacks are extensions in the
 engine's own encoding.
@@ -40,7 +41,7 @@ _PLAIN: Final = frozenset((bool, int, float, str))
 # The most omitted properties that are reported by name, since names may be generated from data.
 _PROBLEMS_MAX: Final = 100
 
-# An import that is under way has records in the graph, if the source is a Rayft.
+# Skip the ``:RayftImport`` nodes, in which a Rayft source records the progress of its imports.
 _NODES: Final = "MATCH (x) WHERE NOT x:RayftImport RETURN id(x), labels(x), properties(x)"
 _RELATIONSHIPS: Final = "MATCH (a)-[x]->(b) RETURN id(x), [type(x)], properties(x), id(a), id(b)"
 _PROPERTIES: Final = "MATCH {} WHERE id(x) = $id UNWIND keys(x) AS key RETURN key, x[key]"
@@ -180,7 +181,7 @@ class SourceGraph:
     def _storable(
         self, entity: str, key: int, names: list[str], properties: Mapping[str, Any]
     ) -> dict[str, Any]:
-        """Return the properties that Rayft can store, in the form that the file takes."""
+        """Return the properties that Rayft can store, encoded for the temporary file."""
         kept = {}
         for name, value in properties.items():
             try:
@@ -228,7 +229,7 @@ class SourceGraph:
 
 
 def _temporary_file() -> IO[bytes]:
-    """Return a file without a name, which is gone however the process ends."""
+    """Return an unlinked temporary file, which disappears even if the process crashes."""
     return tempfile.TemporaryFile(prefix="rayft-import-")
 
 

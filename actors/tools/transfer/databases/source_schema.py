@@ -29,14 +29,17 @@ __all__ = [
 Row = Mapping[str, Any]
 Query = Callable[[str], Sequence[Row]]
 
-# This has a row for Rayft from 0.7 on. Asking others for a graph type would fail a transaction.
+# Returns a row only on Rayft 0.7 or later. It is run first, because asking any other server for its
+# graph type would abort the transaction.
 HAS_GRAPH_TYPES: Final = "SHOW PROCEDURES YIELD name WHERE name = 'db.schema.graphType'"
 GRAPH_TYPE_STATEMENTS: Final = "SHOW CURRENT GRAPH TYPE YIELD createStatements"
 _CREATING_ACTIONS: Final = ("create", "add", "close")
 
-# The target has the same index or constraint, perhaps under another name.
+# Matches the error codes for an index or constraint that exists already, perhaps under another
+# name.
 _EXISTS: Final = re.compile(r"\.(EquivalentSchemaRule|Index|Constraint)AlreadyExists$")
-# What Neo4j 4 adds to the statement of an index that later versions call a range index.
+# The OPTIONS clause that Neo4j 4 appends for a B-tree index, called a range index in later
+# versions.
 _BTREE_OPTIONS: Final = re.compile(r" OPTIONS \{indexConfig: \{`spatial\..*btree.*\}$")
 # Memgraph shows a text index as ``label_text (name: titles)``.
 _TEXT_INDEX: Final = re.compile(r"(?:label_|edge-type_)?text \(name: (.+)\)")
@@ -62,7 +65,7 @@ class SourceSchema:
 def read_schema(query: Query, nested: bool = False) -> SourceSchema:
     """Read a database's schema with Neo4j's commands or, if they fail, with Memgraph's.
 
-    With ``nested``, a dot in a property of Memgraph's range indexes leads into a map.
+    With ``nested``, a property such as ``a.b`` in a Memgraph range index is a path into a map.
     """
     try:
         return _neo4j_schema(query)
@@ -102,7 +105,8 @@ def missing_schema(
                 if create(statement):
                     yield statement
             except GraphError as error:
-                # A statement may have many element types, of which the target has only some.
+                # An ALTER of the graph type may add many element types. If the target has only some
+                # of them, "already exists" must still be reported.
                 is_partial = statement.startswith("ALTER") and statement not in existing.constraints
                 if is_partial or not _EXISTS.search(error.code):
                     problems.append(f"{_first_line(statement)}: {_first_line(error.message)}")
@@ -119,7 +123,8 @@ def _first_line(text: str) -> str:
 
 def _neo4j_schema(query: Query) -> SourceSchema:
     constraints = query("SHOW CONSTRAINTS YIELD *")
-    # Labels and types are always indexed here. Neo4j 4 has the column ``uniqueness``.
+    # Skip LOOKUP indexes, since Rayft always indexes labels and types. Also skip the indexes of
+    # constraints, which Neo4j 4 marks in the column ``uniqueness``.
     indexes = [
         row
         for row in query("SHOW INDEXES YIELD *")
@@ -182,7 +187,8 @@ def _memgraph_constraint(row: Row) -> str:
 
 
 def _memgraph_index(row: Row, nested: bool) -> str:
-    kind = row["index type"].removesuffix(" (DESC)")  # an index is read in both directions here
+    # Rayft's indexes can be scanned in both directions.
+    kind = row["index type"].removesuffix(" (DESC)")
     if not row["label"]:
         return ""
     edge = "EDGE " if kind.startswith("edge") else ""

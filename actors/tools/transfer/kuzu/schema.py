@@ -19,7 +19,7 @@ from rayft.actors.tools.transfer.text_files import TextFile, open_bytes
 __all__ = ["END_COLUMNS", "DeclaredTable", "is_export", "members", "parts", "read_export"]
 
 SCHEMA_FILE: Final = "schema.cypher"
-END_COLUMNS: Final = ("_src", "_dst")  # which Kuzu reserves, so no property has these names
+END_COLUMNS: Final = ("_src", "_dst")  # Kuzu reserves these names, so no property has them
 
 _NAME: Final = r"(`[^`]*`|[^\s(),`]+)"
 _IS_EXPORT: Final = re.compile(rb"^CREATE NODE TABLE ", re.MULTILINE)
@@ -128,7 +128,10 @@ def _declared(text: str, nodes: dict[str, DeclaredTable]) -> Iterator[DeclaredTa
 
 
 def _located(table: DeclaredTable, folder: Path, copies: list[re.Match[str]]) -> DeclaredTable:
-    """The table with its file, which lies in the folder wherever the script says it was."""
+    """Set the table's file path and COPY options.
+
+    The file is looked for in ``folder``, whichever directory the COPY statement names.
+    """
     ends = [end.name for end in table.ends]
     found = replace(table, path=folder / f"{'rels' if ends else 'nodes'}_{table.name}.parquet")
     for copy in copies:

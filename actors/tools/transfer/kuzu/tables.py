@@ -69,7 +69,7 @@ class KuzuTable(Table):
     def _flat(
         self, name: str, kind: str, cells: Sequence[Any]
     ) -> Iterator[tuple[str, Sequence[Any]]]:
-        """Yield the names and cells of the columns that one declared column gives."""
+        """Flatten one declared column, such as a struct, into (name, cells) pairs."""
         if choices := list(fields_of(kind, "UNION")):
             yield name, [c[choices[c["tag"]]] if type(c) is dict else c for c in cells]
         elif not self.allows_nested and (fields := fields_of(kind)):
@@ -79,7 +79,9 @@ class KuzuTable(Table):
             yield name, cells
 
     def _parsed(self, file: TextFile) -> Iterator[TableBlock]:
-        """Yield the blocks of a CSV file with typed cells, and without the rows that have none."""
+        """Yield the blocks of a CSV file with typed cells, without the header and
+        unparsable rows.
+        """
         options, types = self._declared.options, self._declared.types
         dialect = DIALECTS["legacy" if "\\" in options.get("escape", "") else "csv"]
         delimiter = options.get("delim", ",").replace("\\t", "\t")

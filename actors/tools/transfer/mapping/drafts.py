@@ -28,7 +28,7 @@ class MappingDraft:
     subject: names.Words
     kind: str = ""
     key: tuple[str, ...] = ()
-    key_is_given: bool = False  # by a flag, a header or the database
+    key_is_given: bool = False  # whether a flag, a header or the database specified the key
     space: str | None = None
     ends: list[Reference] = field(default_factory=list)
     references: dict[str, Reference] = field(default_factory=dict)  # by their first column
@@ -67,7 +67,7 @@ class MappingDraft:
         ]
 
     def _has_whole_numbers(self, name: str) -> bool:
-        """Whether a float column holds only integers, as pandas writes those with gaps."""
+        """Whether a float column holds only integers, as pandas writes integers with nulls."""
         samples = self.profile.samples[name]
         return self.profile.columns[name].type == "double" and all(map(str.isdigit, samples))
 
@@ -105,25 +105,26 @@ class MappingDraft:
         return first if is_text and is_unique and not is_foreign else ""
 
     def _claim(self, column: str) -> tuple[int, ...]:
-        """Rank this table as the owner of a column such as ``sku`` that several tables have."""
+        """A sort key for how likely this table is to own a shared column, such as ``sku``."""
         own, table = self.column_like(column), self.profile.table
         if not own or self.profile.is_neo4j:
             return ()
         place = self.plain_columns.index(own)
-        # A table that extends the owner has unique values as well, but fewer or as many.
+        # A table that extends the owner one-to-one also has unique values, but never more rows. So
+        # the larger table wins.
         is_unique = self.profile.distinct_share(own) > 0.9
         count = table.row_count if is_unique and not place else 0
         return is_unique, count, -len(self.subject), -place, table.row_count
 
     def column_like(self, column: str) -> str:
-        """The column of this table that has the same words as another's; empty if none has."""
+        """This table's column whose name has the same words as ``column``; empty if none."""
         wanted = names.words(column)
         return next((name for name in self.plain_columns if names.words(name) == wanted), "")
 
     def composite_key_in(self, other: MappingDraft) -> tuple[str, ...]:
-        """The columns of this table's composite key, if another table refers to it by their names.
+        """This table's composite key, if ``other`` refers to it with columns of the same names.
 
-        Such a key is a foreign key and a number within it, as the lines of an order have.
+        The key consists of a foreign key and a sequence number, such as (order_id, line_no).
         """
         key: tuple[str, ...] = ()
         for name in self.id_columns:
@@ -136,7 +137,8 @@ class MappingDraft:
         values = other.profile.values(*theirs)
         if self.profile.distinct_share(*key) < 1 or not len(values):
             return ()
-        # Where both tables number their rows alike, the number's name has to say whose it is.
+        # If the columns are unique in both tables, the name of the sequence column decides which
+        # table owns the key.
         own, foreign = (names.likeness(numbers[0], draft.subject) for draft in (self, other))
         is_owner = own > foreign or bool(other.key) or other.profile.distinct_share(*theirs) < 0.9
         is_contained = np.isin(values, self.profile.values(*key)).mean() >= 0.9
@@ -159,7 +161,8 @@ class MappingDraft:
                 column = columns[name]
                 if not column.declared and self._has_whole_numbers(name):
                     column = replace(column, type="long")
-                # Nodes without a key are found again by their properties, so they keep all.
+                # A node without a key is matched by its properties, so it keeps its foreign key
+                # columns as properties.
                 stays = not is_relationship and (name in self.key or not self.key)
                 columns[name] = column if stays else replace(column, name="")
         for name, column in columns.items():

@@ -18,7 +18,9 @@ from rayft.actors.tools.transfer.mapping.options import Choice
 
 __all__ = ["extract_nodes"]
 
-_DISTINCT_SHARE_MAX: Final = 0.8  # an id that hardly repeats determines every column by chance
+# The highest fraction of distinct values in a candidate id column. An id that hardly repeats
+# determines every other column by chance.
+_DISTINCT_SHARE_MAX: Final = 0.8
 _REPEATS_MIN: Final = 20  # with fewer repeats, a column's name must link it to the id
 _IDS_MAX: Final = 12  # the most id columns to try; each is compared with all columns
 
@@ -28,8 +30,8 @@ def extract_nodes(
 ) -> list[Choice]:
     """Give a table of nodes a reference for each chosen column, and return offers for others.
 
-    ``chosen`` has the columns of ``--extract``, each with its label if the flag names one.
-    ``taken`` has the labels of the import's tables. Raises ``FileProblem`` for one of those.
+    ``chosen`` maps the columns of ``--extract`` to their labels, which may be empty. ``taken`` has
+    the labels of the import's tables; choosing one of them raises ``FileProblem``.
     """
     profile, table = draft.profile, draft.profile.table
     referring = {name for one in draft.references.values() for name in one.columns}
@@ -42,7 +44,8 @@ def extract_nodes(
         and 0 < profile.distinct_share(name) <= _DISTINCT_SHARE_MAX
     ]
     ids = list(dict.fromkeys([*chosen, *ids[:_IDS_MAX]]))
-    # A postal code may be an attribute of a customer, but an order's customer id is none of it.
+    # Columns that clearly refer to a node never become properties of another extracted node. A
+    # postal code may belong to a customer, but a customer id does not belong to an order.
     own = {name for name in ids if name in chosen or names.is_pointer(name)}
     free = [name for name in draft.plain_columns if name not in {*own, *referring, *draft.key}]
     owners = {name: _owner(draft, name, ids, own) for name in free}

@@ -1,8 +1,8 @@
-"""The types that properties have in the graph, so that a later delivery of a table keeps them.
+"""Finds the types that properties have in the graph, so that a re-import of a table keeps them.
 
-A type constraint decides. Without one, the oldest values of a property do. They may be mixed,
-because a cell that did not fit has kept its own type: such a value only counts if the very oldest
-value has that type, too.
+A type constraint takes precedence. Without one, the most common type among the property's oldest
+values is used. These may have mixed types, because a cell that did not fit its column kept its own
+type. A value that looks like such a cell counts only if the oldest value has the same type.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ __all__ = ["GraphTypes"]
 # Entities that an interrupted import has created must not change the mapping of its next run.
 _NODES: Final = "(x:{}) WHERE id(x) < $node"
 _RELATIONSHIPS: Final = "(a)-[x:{}]->(b) WHERE id(a) < $node AND id(b) < $node AND id(x) < $link"
-# SKIP 0 keeps an index, which is ordered by type, from choosing the sample.
+# SKIP 0 prevents an index scan, which is ordered by type and would bias the sample.
 _SAMPLE: Final = """
 MATCH {pattern} WITH x.{name} AS v SKIP 0
 WITH v WHERE v IS NOT NULL WITH v LIMIT 1000
@@ -93,7 +93,7 @@ def _prevailing_type(type_names: Sequence[str], values: Sequence[str | float]) -
 
 
 def _may_be_misfit(value: str | float) -> bool:
-    """Whether a column of integers could have given a text or float: x5 and 2.5, but not 2.0."""
+    """Whether a value may be a stray cell of an integer column, like "x5" or 2.5, but not 2.0."""
     if isinstance(value, str):
         return not types_of_text(value, DEFAULT_READING)
     return not float(value).is_integer()

@@ -34,7 +34,7 @@ _TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?",
 
 
 class MappedTable:
-    """A table with its mapping, as a ``ImportInput`` of an import.
+    """A table with its mapping, as an ``ImportInput``.
 
     With ``append``, rows without a key are not matched with equal ones in the graph.
     ``implied_labels`` has the further labels of the nodes that references create, by their label.
@@ -61,8 +61,9 @@ class MappedTable:
         self._append = append
         self._implied_labels = implied_labels or {}
         self._own_columns = mapping.own_columns(table.header)
-        # An export's ids mean nothing in another graph, where equal nodes are still different
-        # nodes.
+        # Rows whose ids are not stored as properties come from an export, and are never matched
+        # with the graph. Their ids mean nothing here, and nodes with equal properties may still be
+        # distinct.
         self.is_export = (
             mapping.space is not None and not mapping.key_properties and not mapping.ends
         )
@@ -94,9 +95,11 @@ class MappedTable:
     def implied_nodes(
         self, seen: dict[tuple[str, str], int], with_properties: bool
     ) -> Iterator[Batch]:
-        """The nodes that references with, or without, properties create if they do not exist.
+        """Yield the nodes that references with the option ``create`` add if they are missing.
 
-        ``seen`` keeps a hash of the properties of each, so that a row with others is reported.
+        ``with_properties`` selects either the references that have properties, or those that have
+        none. ``seen`` holds a hash of each node's properties, so that a conflicting row is
+        reported.
         """
         for reference in (*self.mapping.ends, *self.mapping.references):
             if not reference.create or bool(reference.properties) != with_properties:
@@ -141,7 +144,7 @@ class MappedTable:
 
     def _foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
         own = self._own_keys(rows)
-        reported = {row.origin for row in rows.refused()}  # with their nodes
+        reported = {row.origin for row in rows.refused()}  # already reported as bad nodes
         batch = self._with_key_values(rows, reference, [own, rows.keys_of(reference, "")])
         skipped = [
             replace(r, is_reference=True) for r in rows.refused() if r.origin not in reported
@@ -155,7 +158,7 @@ class MappedTable:
     def _with_key_values(
         self, rows: _RowConverter, reference: Reference, keys: list[Keys]
     ) -> Batch:
-        """The batch of a foreign key. ``keys`` are those of the rows' nodes and of the others."""
+        """Build a foreign key's batch. ``keys`` has the rows' own ids, then the referenced ids."""
         mapping, own_end = self.mapping, int(reference.reverse)
         taken = {mapping.column(name).name for name in self._own_columns}
         values = {
@@ -172,7 +175,7 @@ class MappedTable:
 
     def _own_keys(self, rows: _RowConverter) -> Keys:
         mapping = self.mapping
-        if not mapping.key:  # the place of a row is its id
+        if not mapping.key:  # without a key, a row is identified by its file and line
             return Keys(f"the rows of {self.table.origin}", rows.places())
         label, properties = "".join(mapping.labels[:1]), mapping.key_properties
         space = key_space(mapping.space, label, properties or mapping.key)
@@ -192,10 +195,10 @@ class MappedTable:
             yield rows
 
     def _blocks(self, *, are_cut: bool) -> Iterator[TableBlock]:
-        """The table's blocks; if they ``are_cut``, those of a narrow table in the usual size.
+        """Yield the table's blocks. ``are_cut`` splits large ones into ``BLOCK_ROWS`` rows each.
 
-        Filled and empty foreign keys take turns by blocks, and an import that an earlier release
-        began must find them in the same order.
+        Each block yields its filled foreign keys and then its empty ones, so the block size
+        determines the order of rows. Resuming an import of an earlier release needs the same order.
         """
         for block in self.table.blocks():
             if self.mapping.skip_footer and ends_in_footer(block):
@@ -235,7 +238,7 @@ class _RowConverter:
         self._texts: dict[str, str | None] = {}
         self._vectors: dict[str, Vector] = {}
         self._wrong: dict[int, str] = {}
-        # The rows of the same block that were not asked for.
+        # The rows of the same block that were filtered out for an empty reference column.
         self.others: _RowConverter | None = None
 
     def refuse(self, row: int, reason: str) -> None:
@@ -249,7 +252,7 @@ class _RowConverter:
     def misfits(
         self, reference: Reference, keys: Keys, seen: dict[tuple[str, str], int]
     ) -> list[Skipped]:
-        """The rows whose values for a referenced node are lost, by a conflict or a missing id."""
+        """Report rows whose properties for a referenced node conflict, or come without an id."""
         named = ", ".join(reference.properties)
         for row, cells in enumerate(zip(*map(self.cells, reference.properties), strict=True)):
             key, hashed = keys.text(row), hash(repr(cells))
@@ -269,7 +272,7 @@ class _RowConverter:
         return self._cells[name]
 
     def text(self, name: str) -> str | None:
-        """The cells of a column end to end; ``None`` unless all of them are text."""
+        """A column's cells concatenated into one string; ``None`` unless all are strings."""
         if name not in self._texts:
             self._texts[name] = joined(self.cells(name))
         return self._texts[name]

@@ -104,7 +104,8 @@ class MappingFile:
         self._path = path
         try:
             document = msgspec.convert(yaml.safe_load(path.read_bytes()), _MappingDocument)
-        except yaml.MarkedYAMLError as error:  # its text quotes the line, which may hold a password
+        except yaml.MarkedYAMLError as error:
+            # Omit the error's full text, because it quotes the line, which may hold a password.
             line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
             raise FileProblem(
                 f"{path} is not a valid mapping file: {error.problem}{line}"
@@ -160,7 +161,7 @@ class MappingFile:
             yield group, [entry for entry in self._entries if entry.files == names]
 
     def _tables_of(self, entry: _TableEntry, tables: Sequence[Table]) -> list[Table]:
-        """The tables with an entry's name. Its files decide between several."""
+        """The tables with an entry's name. If several match, the entry's files break the tie."""
         file_names = [Path(name).name for name in entry.files]
 
         def has_file_names(table: Table) -> bool:
@@ -169,7 +170,8 @@ class MappingFile:
 
         named = [table for table in tables if table.name == entry.table]
         named = named or [table for table in tables if table.part == entry.table]
-        if not named and re.fullmatch(RAY_PART, entry.table):  # as 0.6.0 named files of Ray Data
+        # Release 0.6.0 named a table from Ray Data after its part file.
+        if not named and re.fullmatch(RAY_PART, entry.table):
             named = list(filter(has_file_names, tables))
         named = [table for table in named if table.query == entry.query]
         named = list(filter(has_file_names, named)) or named
@@ -228,7 +230,8 @@ class MappingFile:
             )
         if table.is_typed_in:
             columns |= _with_conventions(columns, entry, table)
-        for name in table.primary_key if table.is_numbered else ():  # which the file itself lacks
+        # The key of a numbered table is generated, and is not a column of its file.
+        for name in table.primary_key if table.is_numbered else ():
             columns.setdefault(name, ImportColumn(""))
         mapping = TableMapping(**values)
         mapping.validate(table.origin, table.header)
@@ -268,7 +271,7 @@ def save_mapping(
         if any(
             c.type == "double" and c.declared and not c.reading.decimal for c in columns.values()
         ):
-            entry.decimal = ""  # such a column takes either separator
+            entry.decimal = ""  # a declared double column accepts either decimal separator
         columns = _with_all_nulls(columns, table, options)
         entry.columns = {name: _written(name, column) for name, column in columns.items()}
         entry.keep_blanks = table.is_text and not mapping.column(table.header[0]).trimmed
@@ -312,8 +315,8 @@ def _conventions(columns: Mapping[str, ImportColumn]) -> tuple[str, str]:
 def _with_conventions(
     columns: Mapping[str, ImportColumn], entry: _TableEntry, table: Table
 ) -> dict[str, ImportColumn]:
-    """Give the table's conventions to the columns whose cells needed none when it was saved."""
-    decimal, dates = _conventions(columns)  # files of 0.6.0 have them only on columns
+    """Apply the table's decimal separator and date order to the columns that specify none."""
+    decimal, dates = _conventions(columns)  # mapping files of 0.6.0 store these only per column
     if not decimal and table.decimal_is_unknown and not entry.keep_blanks:
         decimal = UNKNOWN_DECIMAL
     found = {}
@@ -332,7 +335,7 @@ def _with_conventions(
 def _with_all_nulls(
     columns: Mapping[str, ImportColumn], table: Table, options: MappingOptions
 ) -> dict[str, ImportColumn]:
-    """Give the table's marks of missing values also to the columns that had no gap so far."""
+    """Apply the table's null markers also to the columns in which none has occurred yet."""
     seen = frozenset().union(*(column.reading.nulls for column in columns.values()))
     found = {}
     for name, column in columns.items():

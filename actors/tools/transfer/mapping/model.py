@@ -25,12 +25,12 @@ class Reference:
 
     columns: tuple[str, ...]
     label: str = ""  # the nodes' label; without one, they are found only by their id space
-    key: tuple[str, ...] = ()  # their properties, one for each column
+    key: tuple[str, ...] = ()  # the nodes' key properties, one for each column
     space: str | None = None  # the id space, if the nodes' table has one
     type: str = ""  # the type of the relationship that a foreign key becomes
     reverse: bool = False  # whether that relationship points at the row's own node
     create: bool = False  # whether a node that does not exist is created
-    properties: tuple[str, ...] = ()  # columns that go to such a node, not to the row's own
+    properties: tuple[str, ...] = ()  # columns stored on the created node, not the row's own
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,8 +50,8 @@ class TableMapping:
     label_columns: tuple[str, ...] = ()
     type_column: str = ""
     skip_footer: bool = False  # whether a last row with totals or a remark is left out
-    # A column that is not listed is a property with its own name and values, unless it is an end
-    # or holds labels or types. A ``ImportColumn`` without a name is no property.
+    # By default, an unlisted column becomes a property of the same name, unless it identifies an
+    # end node or holds labels or types. An ``ImportColumn`` with an empty name is not stored.
     columns: Mapping[str, ImportColumn] = field(default_factory=dict)
 
     @property

@@ -77,7 +77,7 @@ def _spelled(name: str) -> Words:
 @cache
 def words(name: str) -> Words:
     """Split a table's or column's name into words, in lower case and in the singular."""
-    import inflection  # only proposals need it
+    import inflection  # imported lazily, because only proposing a mapping needs it
 
     found = _spelled(name)
     return tuple(
@@ -99,7 +99,10 @@ def subjects(names: Sequence[str]) -> list[Words]:
 
 
 def _shared_word(subjects: Sequence[Words], place: int) -> str:
-    """The word that nearly all tables have at one end, unless one is about that word alone."""
+    """The first or last word (``place`` 0 or -1) that nearly all table names share, or "".
+
+    A word does not count if it is the whole name of a table.
+    """
     different = set(subjects)
     counts = Counter(parts[place] for parts in different)
     word, count = max(counts.items(), key=lambda item: item[1], default=("", 0))
@@ -110,7 +113,7 @@ def _shared_word(subjects: Sequence[Words], place: int) -> str:
 def stem(column: str) -> Words:
     """The words of a column's name, without those that only say that it is an id."""
     parts = [word for word in words(column) if not word.isdigit()]
-    if len(parts) > 1 and len(parts[0]) == 1:  # c_custkey
+    if len(parts) > 1 and len(parts[0]) == 1:  # drop a one-letter prefix, as in c_custkey
         del parts[0]
     kept = [word for word in parts if word not in _ID_WORDS]
     if (
@@ -158,7 +161,11 @@ def is_pointer(column: str) -> bool:
 
 
 def likeness(column: str, subject: Words) -> int:
-    """Score how a column's name matches a table's subject: 3 exactly, 2 at its end, 1 in short."""
+    """Score how well a column's name matches a table's name.
+
+    For a table of customers, the score is 3 for an exact match (``customer_id``), 2 for a match at
+    the end (``billing_customer_id``), 1 for an abbreviation (``cust_id``), and otherwise 0.
+    """
     parts = stem(column)
     if parts[-1:] == ("via",):
         parts = parts[:-1]
@@ -171,7 +178,7 @@ def likeness(column: str, subject: Words) -> int:
         return 2
     last = parts[-1]
     is_short = len(last) > 2 and re.match(".*".join(map(re.escape, last)), other) is not None
-    # A line_id may mean a product line; a line_no counts.
+    # ``line_id`` may refer to the table ``product_lines``, but ``line_no`` is only a counter.
     is_ending = parts == subject[-len(parts) :] and (is_pointer(column) or not is_id_like(column))
     is_initials = len(subject) > 1 and own == "".join(word[0] for word in subject)
     return int(is_ending or is_initials or (is_short and last[:2] == other[:2]))
@@ -182,13 +189,13 @@ def _is_person(subject: Words) -> bool:
 
 
 def contradicts(column: str, subject: Words, key: str) -> bool:
-    """Whether a column names another kind of thing than a key does: userId is no movieId."""
+    """Whether a column and a key name different kinds of thing, such as userId and movieId."""
     own = stem(column)
     if not own or not is_id_like(column) or {*own} & {*subject, *stem(key)}:
         return False
     if _is_person(own):
         return not _is_person(subject)
-    # People have more roles than any list knows, such as that of a director.
+    # A table of people is never ruled out: the column may name an unlisted role, such as director.
     return is_id_like(key) and bool(stem(key)) and not _is_person(subject)
 
 
@@ -198,7 +205,10 @@ def is_role(column: str) -> bool:
 
 
 def fills_role(column: str, subject: Words) -> bool:
-    """Whether a table's subject can have the role that a column names: a rep is no customer."""
+    """Whether a table's rows can have the role that a column names.
+
+    For example, an employee can be a sales rep, but a customer cannot.
+    """
     is_served = subject[-1] in ("customer", "client", "student")
     return _is_person(subject) and not (is_served and _STAFF_ROLES & set(stem(column)))
 
@@ -226,7 +236,7 @@ def label_of(subject: Words) -> str:
 
 
 def type_of_table(name: str, subject: Words) -> str:
-    """The relationship type for a table's rows: its subject's words as its name spells them."""
+    """The relationship type for a table: the words of ``subject``, spelled as in ``name``."""
     pairs = zip(_spelled(name), words(name), strict=True)
     return "_".join([spelled for spelled, word in pairs if word in subject] or subject).upper()
 

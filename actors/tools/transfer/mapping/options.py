@@ -60,14 +60,14 @@ class Question:
 class MappingOptions:
     """The flags that shape a mapping. A ``COLUMN`` may be written ``TABLE.COLUMN``."""
 
-    delimiter: str = ""  # empty: it is found out
+    delimiter: str = ""  # detected from the file if empty
     encoding: str = ""
     dialect: str = ""  # a name from ``tables/csv_dialects.py``
     ignore_extra_columns: bool = False
     array_delimiter: str = ";"
     decimal: str = ""
     dates: str = ""
-    null: tuple[str, ...] = ()  # marks of missing values; without any, they are found out
+    null: tuple[str, ...] = ()  # the markers of missing values; detected if none are given
     id: tuple[str, ...] = ()  # COLUMN, or several with commas
     start: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL[.PROPERTY]
     end: tuple[str, ...] = ()
@@ -88,7 +88,7 @@ class MappingOptions:
         )
 
     def of_files(self, saved: MappingOptions | None = None) -> MappingOptions:
-        """Only the options that cut files into cells. Where one is not set, ``saved`` has it."""
+        """Keep only the options for parsing files, taking any that are unset from ``saved``."""
         other = saved or MappingOptions()
         return MappingOptions(
             self.delimiter or other.delimiter,

@@ -1,7 +1,7 @@
 """Profiles a table in one pass: its columns' types, and hashes of their values.
 
-The hashes tell which columns are unique, and whose values occur in which other column. A file with
-the headers of ``neo4j-admin`` has said all that, and is not read for it.
+The hashes show which columns are unique, and which columns contain the values of others. A file
+with ``neo4j-admin`` headers declares its types and keys, so it is not scanned for them.
 """
 
 from __future__ import annotations
@@ -66,7 +66,8 @@ class TableProfile:
         self._guesses: dict[
             str, tuple[TypeGuess, ImportColumn]
         ] = {}  # with the column of the header
-        self._settled: set[str] = set()  # the conventions for numbers and dates that columns prove
+        # The decimal separators and date orders that some column shows unambiguously.
+        self._settled: set[str] = set()
         self._type_notes: dict[str, str] = {}
         self._options = options
         self.is_gremlin = _is_gremlin(named, options)
@@ -102,7 +103,7 @@ class TableProfile:
 
     @cached_property
     def row_numbers(self) -> list[str]:
-        """The columns in which pandas or R has numbered the rows. They fit every key by chance."""
+        """The row-number columns that pandas or R added. They match any integer key by chance."""
         found = []
         for name in () if self.is_neo4j or self.table.is_declared else self.table.header[:3]:
             column, samples = self.columns[name], self.samples[name]
@@ -153,7 +154,7 @@ class TableProfile:
         return True
 
     def distinct_share(self, *names: str) -> float:
-        """The different combinations of values in some columns, as a share of all rows."""
+        """The number of distinct value combinations in these columns, divided by the row count."""
         if names not in self._shares:
             count = len(self._hashes[names[0]])
             self._shares[names] = len(self.values(*names)) / count if count else 1.0
@@ -217,7 +218,7 @@ class TableProfile:
             self._set_type(name, guess.result_as(kind, column, self._settled))
 
     def note_misfits(self) -> None:
-        """Add a note for each column with cells that lack the type which it has adopted."""
+        """Add a note for each column whose cells do not all fit the type taken from the graph."""
         adopted = {name: column for name, column in self.columns.items() if column.keeps_misfits}
         counts: Counter[str] = Counter()
         examples: dict[str, list[str]] = {name: [] for name in adopted}
@@ -278,7 +279,8 @@ class TableProfile:
             are_nodes = {*header[:2]} <= {*starts, *ends} and bool({*starts} & {*ends} - {None})
             if are_nodes or header[0] == starts[0]:
                 raise self._no_header(f"{header[0]!r} of its first row also occurs in later rows")
-        # Names of a wide table may be numbers or dates, but then they are a series of one form.
+        # One header cell that looks like the values below it suggests data. Several do not, because
+        # a wide table may have a series of numbers or dates as column names.
         for form in _VALUE_FORMS:
             places = [place for place, name in enumerate(header) if form.fullmatch(name)]
             cells = [cell for place in places for cell in block.columns[place][:_SAMPLE_ROWS]]
@@ -325,7 +327,7 @@ class TableProfile:
 
 
 def _signs_of_data(header: Sequence[str], block: TableBlock) -> Iterator[str]:
-    """The names that look like the cells below them. One of them may do so by chance."""
+    """Yield a message for each header cell that looks like data. One alone may be chance."""
     for name, column in zip(header, block.columns, strict=True):
         cells = [str(cell).strip() for cell in column[:_SAMPLE_ROWS] if cell]
         if name in cells and len(name) > 1:
@@ -351,7 +353,7 @@ def _pattern(code: str) -> str:
 
 
 def _abridged(lists: FloatLists) -> list[list[float] | None]:
-    """Stand-ins of one float for embeddings. They have the same type, and equal ones stay equal."""
+    """Replace each embedding by a one-float list of its hash, which keeps type and equality."""
     rows = ([float(hash(row.tobytes()))] for row in lists.matrix)
     return [None if is_null else next(rows) for is_null in lists.null_mask().tolist()]
 
@@ -363,7 +365,7 @@ def _comparable(cell: Any, nulls: frozenset[str]) -> str | None:
 
 
 def _is_gremlin(named: NamedTable, options: MappingOptions) -> bool:
-    """Whether a table is read as Neptune would. Flags that describe it make it a plain one."""
+    """Whether to read a table as Neptune's Gremlin CSV. Explicit mapping flags turn that off."""
     flags = (*options.id, *options.start, *options.end, *options.reference)
     is_described = named.names or any("~" in text for text in flags)
     return named.table.is_text and not is_described and is_gremlin_header(named.table.raw_header)
@@ -386,7 +388,7 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
     columns = parse_header(header, table.origin, options.reading, exact=not table.is_typed_in)
     if any(column.role not in ("", "IGNORE") for column in columns):
         return columns
-    # A column without a name may have values all the same: pandas writes its index so.
+    # Keep unnamed columns, which may still have values: pandas writes its index without a name.
     pairs = zip(columns, header, table.header, strict=True)
     return [
         c if (cell or "").strip() else replace(c, name=name, role="") for c, cell, name in pairs

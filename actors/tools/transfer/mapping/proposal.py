@@ -46,7 +46,7 @@ from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["Proposal", "propose"]
 
-# The nodes of an edge list that no table describes.
+# The label and key of the nodes that are created for an edge list without a node table.
 _IMPLIED_LABEL: Final = "Node"
 _IMPLIED_KEY: Final = "id"
 _EDGE_TABLES: Final = ("edge", "link", "relationship", "relation", "rel")
@@ -66,8 +66,8 @@ class Proposal:
     tables: list[tuple[Table, TableMapping]] = field(default_factory=list)
     questions: list[Question] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
-    offers: list[Choice] = field(default_factory=list)  # nodes within wide tables
-    is_guessed: bool = False  # whether flags and headers left it open what some table's rows are
+    offers: list[Choice] = field(default_factory=list)  # suggestions for ``--extract``
+    is_guessed: bool = False  # whether any table's kind (nodes or relationships) was inferred
 
 
 def propose(
@@ -80,8 +80,9 @@ def propose(
 ) -> Proposal:
     """Propose mappings. ``database`` is only read, for its types, keys and nodes.
 
-    ``has_graph_files``: the import has other files, whose nodes are in the id space without a name.
-    ``refreshes``: the tables stand for labels of the graph, so its constraints give their keys.
+    ``has_graph_files`` says that the import also has whole-graph files, whose nodes are in the
+    unnamed id space. ``refreshes`` says that the tables refresh existing labels, so their keys are
+    taken from the graph's constraints.
 
     Raises:
         FileProblem: a table cannot be read, or a flag does not fit the tables.
@@ -130,12 +131,12 @@ def _relationship_key(draft: MappingDraft, ends: tuple[str, ...]) -> tuple[str, 
 
 
 def _subjects(tables: Sequence[Table]) -> list[names.Words]:
-    """The subject of each table.
+    """The subject of each table, which is its name as normalized words, such as ``("order",)``.
 
     Tables such as ``orders_2023`` and ``orders_2024`` share one if they have the same columns.
     """
     pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
-    # The tables of a database have their own keys, however alike they are.
+    # Two tables of a database never share a subject, because each has its own keys.
     shapes = {(s, frozenset(t.header), t.part if t.is_declared else "") for t, s in pairs}
     headers = Counter(subject for subject, *_ in shapes)
     return [s if headers[s] == 1 else names.words(table.name) or s for table, s in pairs]
@@ -196,7 +197,8 @@ class _Proposer:
             ]
             proposal.notes += [f"{draft.profile.table.origin}: {n}" for n in draft.profile.notes]
         later, proposal.questions = proposal.questions, []
-        for draft in drafts:  # these come first, because their answers may settle the others
+        # Questions about columns come first, because their answers may settle the other questions.
+        for draft in drafts:
             self._ask_about_columns(draft)
         proposal.questions += later
         if not proposal.questions:
@@ -264,7 +266,7 @@ class _Proposer:
         """Give the columns of references the types that they have on the nodes referred to."""
         if self._types is None or draft.profile.table.is_declared:
             return
-        if draft.kind == RELATIONSHIPS:  # which may have been decided only now
+        if draft.kind == RELATIONSHIPS:  # the kind may have been unknown in the first pass
             self._adopt_own_types(draft)
         profile, own = draft.profile, "".join(draft.labels[:1])
         for one in (*draft.ends, *draft.references.values()):
@@ -275,7 +277,7 @@ class _Proposer:
                     profile.adopt_type(name, self._types.type_of(one.label, key, of_nodes=True))
 
     def _stands_for_label(self, draft: MappingDraft) -> bool:
-        """Whether a refresh has a table whose rows the graph has as nodes, and in no other way."""
+        """Whether this is a refresh, and the table matches a label but no relationship type."""
         if not self._refreshes or self._types is None:
             return False
         kind = names.type_of_table(draft.profile.table.name, draft.subject)
@@ -296,12 +298,13 @@ class _Proposer:
         others = self._others(draft)
         ids = [(name,) for name in draft.own_ids(others)]
         if keys and ids and ids[0] not in keys:
-            # An import gives its key no constraint if an index is there already.
+            # The id column may still be the key: an import creates no constraint for a key that
+            # already has an index.
             (name,) = ids[0]
             is_unique = profile.distinct_share(name) == 1
             if is_unique and self._types.is_indexed(draft.labels[0], profile.columns[name].name):
                 return ids[0]
-        # A unique property may be optional, as an email address is. Then it identifies no row.
+        # A unique property with missing values, such as an email address, cannot be the key.
         keys = [key for key in keys if key in ids[:1] or all(map(profile.is_filled, key))]
         referred_to = [(draft.natural_key(others),)] if others else []
         return next((key for key in (*ids, *referred_to, *keys) if key in keys), ())
@@ -339,10 +342,10 @@ class _Proposer:
         clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
         if unique and (not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5):
             draft.key = (unique[0],)
-        elif table.foreign_keys:  # its database declares keys, and has none for these rows
+        elif table.foreign_keys:  # the source database declares keys, but no primary key here
             return
         elif clear and not draft.named.kind and not self._numbered_within(draft, clear[0]):
-            draft.key = (clear[0],)  # so that other tables are judged as if it were the key
+            draft.key = (clear[0],)  # assume this key for now, to evaluate the other tables
             choices = {
                 "yes: leave out rows that repeat or lack it": [("id", f"{table.name}.{clear[0]}")],
                 "no: the rows have no key": [("id", f"{table.name}.none")],
@@ -388,7 +391,8 @@ class _Proposer:
             others = [] if profile.is_neo4j else draft.id_columns
             unique = [name for name in others if profile.distinct_share(name) == 1]
             texts = [n for n in unique if not all(map(str.isdigit, profile.samples[n]))]
-            if draft.key:  # a second key is text: unique numbers are mostly amounts
+            # Only text columns count as alternate keys, because unique numbers are mostly amounts.
+            if draft.key:
                 unique = texts
             else:
                 named = [n for n in texts if not names.is_id_like(n)]
@@ -499,7 +503,8 @@ class _Proposer:
             owner.key = key
             stored = tuple(owner.profile.columns[name].name for name in key)
             kind = names.reference_type("", owner.subject)
-            # It replaces the first column's own relationship, unless some rows have only that.
+            # The composite reference replaces the first column's own reference, unless some rows
+            # lack a part of the composite key.
             place = columns[0 if all(map(draft.profile.is_filled, columns)) else -1]
             draft.references[place] = Reference(columns, owner.labels[0], stored, type=kind)
 
@@ -536,7 +541,8 @@ class _Proposer:
                     return None
                 stored = tuple(other.profile.columns[name].name for name in key)
                 return other.labels[0], other.subject, stored
-        (subject,) = names.subjects([foreign.table])  # an earlier import may have brought the table
+        # The referenced table is not in this import, but an earlier import may have loaded it.
+        (subject,) = names.subjects([foreign.table])
         label = names.label_of(subject)
         if table.is_declared and {*foreign.key} <= {*self._graph.properties.get(label, ())}:
             return label, subject, foreign.key
@@ -627,7 +633,10 @@ class _Proposer:
         )
 
     def _type_as_ids(self, draft: MappingDraft, end: Reference) -> None:
-        """Under ``--id-type``, read an end as integers if the ids of its space are: 007 is 7."""
+        """With ``--id-type``, parse an end column as integers if its nodes' ids are integers.
+
+        The end "007" then finds the node 7.
+        """
         columns = draft.profile.columns
         owners = [d for d in self._drafts if d.kind == NODES and d.space == end.space]
         types = {owner.profile.columns[name].type for owner in owners for name in owner.key}
@@ -661,7 +670,7 @@ class _Proposer:
         if named:
             return named[0].reference(columns[0])
         if space and any(target.space is not None for target in self._table_targets):
-            return shared  # the ids of other id spaces are not meant
+            return shared  # do not match ids from other id spaces
         evidence = self._evidence(draft, columns[0])
         verdict = judge_end(evidence, self._targets)
         fitting = [verdict.target] if verdict.target else verdict.candidates

@@ -36,10 +36,10 @@ class Target:
     label: str
     property: str
     subject: names.Words
-    columns: tuple[tuple[TableProfile, str], ...] = ()  # where tables have the values
+    columns: tuple[tuple[TableProfile, str], ...] = ()  # the (table, column) pairs with the ids
     space: str | None = None
-    is_key: bool = True  # otherwise, it is only unique
-    is_row_number: bool = False  # only the ends of an edge list can mean these
+    is_key: bool = True  # False for a unique column that is not the table's key
+    is_row_number: bool = False  # only an edge list's ends may refer to row numbers
 
     def reference(self, column: str, kind: str = "") -> Reference:
         label, key = (self.label, (self.property,)) if self.label and self.property else ("", ())
@@ -94,7 +94,7 @@ class GraphKeys:
         return found
 
     def share(self, target: Target, texts: Sequence[str]) -> float:
-        """The fraction of some ids for which the graph has nodes of the target."""
+        """The fraction of the ids in ``texts`` that match a node of ``target`` in the graph."""
         if self._database is None or not texts or target.label not in self.properties:
             return 0.0
         keys = Keys("", texts, NodeIdentity(target.label, (target.property,), ("string",)))
@@ -141,9 +141,11 @@ class Evidence:
         own, other = names.words(self.name), names.words(target.property)
         found = names.likeness(self.name, target.subject)
         if target.is_key and names.stem(target.property) not in _GENERIC:
-            # The key's own name, perhaps after a role: sku, billing_cust_no.
+            # The column may be named after the key (``sku``), perhaps with a prefix
+            # (``billing_cust_no``).
             found = max(found, 3 if own == other else 2 if own[-len(other) :] == other else 0)
-        if other and len(own) > len(other) and own[-len(other) :] == other:  # customer_email
+        # The column may be named after the table and the property, as in ``customer_email``.
+        if other and len(own) > len(other) and own[-len(other) :] == other:
             found = max(found, names.likeness("_".join(own[: -len(other)]), target.subject))
         return found
 
@@ -159,7 +161,7 @@ class Evidence:
         return any(profile is self.profile for profile, _ in target.columns)
 
     def contradicts(self, target: Target) -> bool:
-        """Whether the values fit only by chance, as the names are those of different things."""
+        """Whether the column's name rules the target out, so that matching values are chance."""
         if names.is_role(self.name) or self.is_distinctive or self.naming(target):
             return False
         return names.contradicts(self.name, target.subject, target.property)
@@ -171,7 +173,7 @@ class Evidence:
 
     @property
     def is_distinctive(self) -> bool:
-        """Whether the values would hardly occur in another column by chance, as 1, 2 and 3 do."""
+        """Whether no sampled value is an integer. Integers often match other columns by chance."""
         samples = self.profile.samples[self.column]
         return bool(samples) and not any(text.lstrip("-").isdigit() for text in samples)
 
@@ -181,7 +183,8 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVe
     name, column = evidence.name, (evidence.profile, evidence.column)
     targets = [t for t in targets if column not in t.columns and not t.is_row_number]
     upward, role = names.points_upward(name, evidence.subject), names.is_role(name)
-    # A code may equal its row's id. So may the parent of a root, but not that of every row.
+    # Drop a target if the column mostly repeats its own row's id, as a code may. A parent or role
+    # column is dropped only if it always does, because a root may be its own parent.
     targets = [t for t in targets if evidence.echo(t) < (1 if upward or role else 0.5)]
     has_ids = names.is_id_like(name) or names.is_pointer(name)
     if not len(evidence.values) or (names.is_amount(name) and not evidence.is_distinctive):
@@ -190,7 +193,8 @@ def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> TargetVe
         named = [target for target in targets if evidence.naming(target) == level]
         if level == 1 and not has_ids:
             named = [target for target in named if evidence.is_distinctive]
-        # Neither "category" among categories nor "tag_id" in post_tags means its own table.
+        # Exclude the column's own table: neither ``categories.category`` nor ``post_tags.tag_id``
+        # is a self-reference.
         if not (upward or role) and (not has_ids or (level == 1 and len(named) > 1)):
             named = [target for target in named if not evidence.is_own(target)]
         fitting = _best([t for t in named if evidence.share(t) >= 0.5], evidence)

@@ -1,8 +1,9 @@
 """Compares tables with the graph, and finds their ``Difference``. Nothing here writes.
 
-Tables of nodes stand for all nodes with their first label. Relationships stand for those of their
-type between the labels of their ends, so the ``HAS_CUSTOMER`` of orders leaves that of invoices
-alone. Nodes that references create stand for nothing but themselves.
+A node table is compared with all nodes that have its first label. Relationships are compared with
+those of the same type between the same labels, so refreshing the ``HAS_CUSTOMER`` of orders leaves
+that of invoices alone. Nodes that references create are only added or updated: other nodes of their
+label are not removed.
 """
 
 from __future__ import annotations
@@ -47,8 +48,8 @@ _NODES_A_QUERY: Final = 5_000
 class TableComparison:
     """One comparison of tables with the graph.
 
-    With ``skips_missing``, a relationship that lacks a node is no bad row. With ``keeps_nodes``, a
-    node without a row only loses its label.
+    With ``skips_missing``, a relationship whose end node is missing is skipped instead of being an
+    error. With ``keeps_nodes``, a node that is missing from the input only loses its label.
     """
 
     def __init__(
@@ -103,7 +104,7 @@ class TableComparison:
             table.mapping.labels: [] for table in self._tables if table.mapping.labels
         }
         for batch in self._reported(batches):
-            # These batches hold references, and follow all tables.
+            # These batches hold the nodes that references create. They come after all node tables.
             if batch.matching is Matching.FIRST:
                 nodes.settle()
                 found = self._find(batch.keys[0])
@@ -129,7 +130,7 @@ class TableComparison:
         return ids
 
     def _compare_labels(self, nodes: dict[tuple[str, ...], IntArray]) -> None:
-        """Of the labels that the input names, give each node those of its row and no others."""
+        """Find the labels that each node gains or loses. Labels not in the input are untouched."""
 
         def having(is_meant: Callable[[tuple[str, ...]], bool]) -> IntArray:
             ids = joined_ids([ids for labels, ids in nodes.items() if is_meant(labels)])
@@ -146,7 +147,8 @@ class TableComparison:
         self._count_changed(joined_ids([*gained.values(), *lost.values()]))
 
     def _compare_relationships(self, table: IdTable) -> None:
-        between: dict[str, set[tuple[str, ...]]] = defaultdict(set)  # "" stands for any label
+        # For each relationship type, its pairs of (start label, end label). "" means any label.
+        between: dict[str, set[tuple[str, ...]]] = defaultdict(set)
         for mapped in self._tables:
             mapping = mapped.mapping
             types = [mapping.type] if mapping.type else []
@@ -176,7 +178,7 @@ class TableComparison:
             changes.removed = stored.ids[is_meant & ~stored.claimed]
 
     def _with_all_ends(self, batch: Batch) -> Batch:
-        """Look up the ends that no row of nodes has, and drop the rows that still lack one."""
+        """Look up in the graph the end nodes that the input lacks. Drop rows where that fails."""
         is_kept = np.ones(len(batch), np.bool_)
         for keys, ids in zip(batch.keys, batch.ends, strict=True):
             missing = np.flatnonzero(ids == NOWHERE)
@@ -189,7 +191,10 @@ class TableComparison:
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
     def _compare_foreign_keys(self, batch: Batch, nodes: IntArray) -> None:
-        """As in an import, a foreign key is a property if it finds no node, or is one already."""
+        """Find the foreign key values that must be written as node properties.
+
+        As in an import, a value is stored if it matches no node, or if the property exists already.
+        """
         dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
         old = np.flatnonzero((nodes >= 0) & (nodes < NEW))
         for name, values in batch.key_values.items():
@@ -231,7 +236,7 @@ class TableComparison:
         return ids
 
     def _keys_to_write(self, identity: NodeIdentity) -> tuple[dict[str, int], IntArray]:
-        """The added and changed nodes by their key, and the nodes whose stored key is void."""
+        """Return {key: id} of added and changed nodes, and the ids whose stored key is outdated."""
         written: dict[str, int] = {}
         outdated = [self._difference.deleted(of_nodes=True)]
         if changes := self._nodes.changes.get(identity.label):

@@ -34,7 +34,7 @@ def check_constraints(
 def _is_only_key(
     constraint: Constraint, difference: Difference, mappings: Sequence[TableMapping]
 ) -> bool:
-    """Whether a constraint holds anyway, because all rows of its label were matched by it."""
+    """Whether a uniqueness constraint needs no check, as all rows were matched on its key."""
     if not (constraint.of_nodes and constraint.is_unique):
         return False
     owner, key = constraint.owner, constraint.properties
@@ -71,7 +71,8 @@ class _ConstraintCheck:
             return
         lost = difference.lost_labels if constraint.of_nodes else {}
         leaving = set(lost.get(constraint.owner, np.arange(0)).tolist())
-        for node in leaving & values.keys():  # its new values need not fit the label that it loses
+        # A node's new values need not satisfy the constraint of a label that it loses.
+        for node in leaving & values.keys():
             self._handovers.unlabelled[constraint.owner].add(node)
             del values[node]
         difference.violations += filter(None, map(constraint.violation, values.values()))
@@ -113,7 +114,7 @@ class _ConstraintCheck:
         return distinct(np.concatenate((ids, gained.get(constraint.owner, ids))))
 
     def _duplicates(self, values: dict[int, list[Any]], leaving: set[int]) -> Iterator[list[Any]]:
-        """Yield the values that two entities would have, and record those that change hands."""
+        """Yield the values that violate uniqueness. Record those that move between entities."""
         constraint, difference, handovers = self._constraint, self._difference, self._handovers
         claims: dict[Hashable, int] = {}
         for entity, cells in values.items():

@@ -23,13 +23,14 @@ NEW: Final = 2**62
 
 @dataclass(slots=True)
 class RefreshRows:
-    """Rows with the same labels or type and the same columns, for which the graph has no equal."""
+    """New or changed input rows that share their labels or type, and their columns."""
 
     names: tuple[str, ...]
     ids: IntArray  # the entity that each row changes; from ``NEW`` on for new entities
     ends: Sequence[IntArray]
     properties: dict[str, Vector]
-    differs: dict[str, BoolArray] = field(default_factory=dict)  # the stored cells to overwrite
+    # For each property, a mask of the rows whose stored value must be overwritten.
+    differs: dict[str, BoolArray] = field(default_factory=dict)
 
     @property
     def added(self) -> IntArray:
@@ -44,8 +45,8 @@ class RefreshRows:
 class RefreshChanges:
     """The changes that a refresh makes to one label or type."""
 
-    row_count: int = 0  # in the input
-    stored_count: int = 0  # in the graph, of those that the input stands for
+    row_count: int = 0  # the number of input rows
+    stored_count: int = 0  # the number of stored entities that the input is compared with
     rows: list[RefreshRows] = field(default_factory=list)
     removed: IntArray = field(default_factory=lambda: np.arange(0))
     # Nodes that get other labels, or another value of a foreign key.
@@ -74,12 +75,13 @@ class Difference:
 
     labels: dict[str, RefreshChanges] = field(default_factory=dict)  # by the rows' first label
     types: dict[str, RefreshChanges] = field(default_factory=dict)
-    gained_labels: dict[str, IntArray] = field(default_factory=dict)  # with the nodes that stay
+    # For each label, the ids of the existing nodes that gain it.
+    gained_labels: dict[str, IntArray] = field(default_factory=dict)
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
     # The foreign keys that nodes keep as properties.
     foreign_keys: list[RefreshRows] = field(default_factory=list)
     keeps_nodes: bool = False  # whether a node without a row only loses its label
-    # Relationships that the input does not stand for, and that are deleted with their nodes.
+    # Relationships outside the scope of the input, which are deleted along with their nodes.
     detached: IntArray = field(default_factory=lambda: np.arange(0))
     skipped: int = 0
     bad_rows: ImportReport = field(default_factory=ImportReport)

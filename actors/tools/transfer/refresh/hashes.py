@@ -29,7 +29,8 @@ _NULL: Final = hash(None)
 def cell_hashes(vector: Vector) -> IntArray:
     """The hash of each value of a property column."""
     if vector.kind is Kind.STRING:
-        # Python hashes the bytes of a string, which are the same for "an" and for U+6E61.
+        # Python hashes a string's internal bytes, which are the same for "an" and for U+6E61.
+        # Mixing in the length tells them apart.
         texts, count = vector.data.tolist(), len(vector)
         lengths = np.fromiter(map(length_hint, texts), np.int64, count)  # 0 for None
         return np.fromiter(map(hash, texts), np.int64, count) ^ lengths
@@ -39,7 +40,8 @@ def cell_hashes(vector: Vector) -> IntArray:
         return hashes if vector.valid is None else np.where(vector.valid, hashes, _NULL)
     hashes, rows = np.full(len(vector), _NULL, np.int64), np.flatnonzero(~vector.null_mask())
     filled = vector.take(rows)
-    if encoded := encoded_cells(filled):  # dates and times, without an object for each
+    # Dates and times are hashed in encoded form, without creating a Python object for each.
+    if encoded := encoded_cells(filled):
         records = np.frombuffer(encoded, f"V{len(encoded) // len(rows)}").tolist()
         hashes[rows] = np.fromiter(map(hash, records), np.int64) ^ _SEEDS[Kind.OBJECT]
     else:
@@ -65,13 +67,15 @@ def row_hashes(columns: Iterable[IntArray], count: int) -> IntArray:
 
 
 class RowIndex:
-    """Finds stored rows by their hashes, each at most once: two equal rows stay two."""
+    """Finds stored rows by hash. Each matches only once, so duplicate rows are preserved."""
 
     def __init__(self, hashes: IntArray) -> None:
         self._places = np.argsort(hashes)
         self._hashes = hashes[self._places]
-        self._used = np.zeros(len(hashes), np.int64)  # claims per run of equal hashes, at its start
-        # Equal rows are found in their own order, so that the oldest of them stay.
+        # The number of matched rows in each run of equal hashes, stored at the run's first index.
+        self._used = np.zeros(len(hashes), np.int64)
+        # Keep rows with equal hashes in their stored order, so that the oldest are matched and
+        # kept.
         repeats = np.flatnonzero(self._hashes[1:] == self._hashes[:-1])
         tied = distinct(np.append(repeats, repeats + 1))
         places = self._places[tied]

@@ -41,9 +41,10 @@ class _MatchShape(NamedTuple):
 class Matcher:
     """Sees each batch once, and fills ``changes`` with the rows that add or change something.
 
-    With ``adopts_nodes``, a new row takes the node that has its key and one of its further labels.
-    ``implied`` has the pairs of a first label and a label that only the graph type has added. Such
-    a label adopts no node, because unrelated labels with their own keys may imply it, too.
+    With ``adopts_nodes``, a row without a match under its first label may match a node that has the
+    same key and one of the row's other labels. ``implied`` has (first label, other label) pairs in
+    which the graph type added the other label. These are not used for matching, because unrelated
+    labels with their own keys may imply the same label.
     """
 
     def __init__(
@@ -104,7 +105,7 @@ class Matcher:
         self.row_count += len(batch)
 
     def settle(self) -> IntArray:
-        """Pair the rows that have found no equal, and return the id of every row so far."""
+        """Pair the rows that had no exact match, and return the id of every row so far."""
         ids, settled = joined_ids(self._ids), []
         for shape in list(self._unequal):
             rows = _joined(self._unequal.pop(shape))
@@ -115,7 +116,8 @@ class Matcher:
             ids[numbers] = rows.ids
             self.changes[shape.names[0]].rows.append(rows)
             settled.append((shape, rows, numbers))
-        # A row with a new first label keeps the node that one of its other labels would remove.
+        # If a row's first label has changed, find its node under the row's other labels. Otherwise
+        # the node would be deleted and created again.
         for shape, rows, numbers in settled:
             changes = self.changes[shape.names[0]]
             for label in shape.names[1:]:
@@ -132,7 +134,7 @@ class Matcher:
     def _pair(
         self, rows: RefreshRows, shape: _MatchShape, stored: StoredEntities, is_taken: BoolArray
     ) -> IntArray:
-        """Give new rows the members of ``stored`` that they change, and return their places."""
+        """Match unpaired rows to entities in ``stored``. Returns the indexes of those entities."""
         free = np.flatnonzero(~is_taken)
         for theirs, ours in zip(stored.ends, rows.ends, strict=True):
             free = free[np.isin(theirs[free], ours)]

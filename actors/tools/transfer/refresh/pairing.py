@@ -17,11 +17,13 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["identities", "paired"]
 
-_COMPARED_PAIRS_MAX: Final = 10_000  # per identity; beyond this, rows are paired in order
+# The most (row, candidate) pairs that are compared for one key. Beyond this, rows are paired in
+# order.
+_COMPARED_PAIRS_MAX: Final = 10_000
 
 
 def identities(ends: Sequence[IntArray], key: Sequence[Vector]) -> list[Hashable]:
-    """The identity of each row. As in an import, keys are equal if their texts are."""
+    """Each row's identity: its end node ids and its key, compared as text as in an import."""
     texts = [[None if v is None else id_text(v) for v in column.to_list()] for column in key]
     return list(zip(*(ids.tolist() for ids in ends), *texts, strict=True))
 

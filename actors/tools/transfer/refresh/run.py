@@ -39,8 +39,9 @@ class RefreshOptions:
     """The user's options for a refresh."""
 
     dry_run: bool = False  # compare and report, but do not write
-    max_removed: float = REMOVED_FRACTION_MAX  # the fraction of a label or type that may go
-    skip_missing_nodes: bool = False  # a relationship that lacks a node is no bad row
+    # The largest fraction of a label or type that may be removed.
+    max_removed: float = REMOVED_FRACTION_MAX
+    skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
     keep_nodes: bool = False  # a node without a row only loses its label
     has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
 
@@ -83,7 +84,7 @@ def refresh_tables(
     *,
     tracks_ids: bool = True,
 ) -> RefreshSummary:
-    """Make the labels and types of tables equal to them. ``Importer.run`` explains ``tracks_ids``.
+    """Synchronize the graph with the tables. ``Importer.run`` explains ``tracks_ids``.
 
     Raises:
         FileProblem: a row is bad or breaks a constraint, or too much would be removed. Nothing was
@@ -115,7 +116,8 @@ def refresh_tables(
     with _writing(state):
         writer = DifferenceWriter(database, difference)
         if not writer.write_nodes() and difference.types:
-            difference = compare()  # which finds the new nodes in the graph
+            # The ids of the new nodes were lost. A second comparison finds them in the graph.
+            difference = compare()
             writer = DifferenceWriter(database, difference)
             if any(_problems(difference, options)) or not writer.write_nodes():
                 raise ImportStopped("the graph or the input has changed meanwhile")
@@ -126,7 +128,10 @@ def refresh_tables(
 
 
 def check_ends(database: ImportTarget, ends: Sequence[Reference]) -> None:
-    """Raise ``FileProblem`` for a hidden key, before a caller looks the ends of rows up itself."""
+    """Raise ``FileProblem`` if the user may not read the key properties of the end nodes.
+
+    This is for callers that look up the end nodes themselves.
+    """
     with _before_writing():
         for end in ends:
             check_readable(database, end.label, end.key, of_nodes=True)
@@ -180,7 +185,8 @@ def _writing(state: str) -> Iterator[None]:
     except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
         if isinstance(error, Neo4jError) and not (error.code or "").startswith(_REFUSALS):
             raise
-        # The error's own outcome is true only of one batch.
+        # Use only the error's reason. Its outcome, such as "Nothing was done", holds for only one
+        # batch.
         reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
         raise ImportStopped(
             f"{reason}. The refresh stopped: its earlier writes stay, and {state}. Remove the "

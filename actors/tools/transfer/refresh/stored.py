@@ -30,7 +30,7 @@ _PAGE_BYTES: Final = 2 * 2**20
 
 
 class StoredEntities:
-    """The members of one label or type in the graph, and which of them rows have claimed."""
+    """The stored entities of one label or type, and which are already matched to input rows."""
 
     def __init__(self, database: ImportTarget, name: str, *, of_nodes: bool) -> None:
         self._database = database
@@ -49,7 +49,7 @@ class StoredEntities:
     def claim_equal(
         self, ends: Sequence[IntArray], properties: dict[str, Vector], count: int
     ) -> IntArray:
-        """Claim for each row a member with the same ends and values. Return its id, or -1."""
+        """Match each row to an unclaimed entity with equal ends and values. Returns ids, or -1."""
         if not len(self.ids):
             return np.full(count, -1, np.int64)
         keys = tuple(sorted(properties))
@@ -68,7 +68,10 @@ class StoredEntities:
 def check_readable(
     database: ImportTarget, name: str, keys: Sequence[str], *, of_nodes: bool
 ) -> None:
-    """Raise ``FileProblem`` if a member hides one of the keys: no row would find that member."""
+    """Raise ``FileProblem`` if the user may not read one of ``keys`` on some stored entity.
+
+    No row could match that entity.
+    """
     if rows := database.run(_UNREADABLE, {"nodes": of_nodes, "name": name, "keys": list(keys)}):
         hidden = ", ".join(repr(key) for (key,) in rows)
         raise FileProblem(

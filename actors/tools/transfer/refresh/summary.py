@@ -11,7 +11,8 @@ from rayft.graph.cypher.syntax.literals import CONTROLS
 
 __all__ = ["REMOVED_FRACTION_MAX", "RefreshSummary"]
 
-# An input that lacks most of a label is more often a broken export than the truth.
+# The default for ``max_removed``. An input that lacks most nodes of a label is more likely a broken
+# export than a real change.
 REMOVED_FRACTION_MAX: Final = 0.5
 
 

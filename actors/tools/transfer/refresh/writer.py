@@ -43,7 +43,7 @@ class DifferenceWriter:
         self._database = database
         self._difference = difference
         row_count = sum(changes.row_count for changes in difference.labels.values())
-        self._created = np.zeros(row_count, np.int64)  # the new node of each row that has one
+        self._created = np.zeros(row_count, np.int64)  # the id of the node created for each row
 
     def write_nodes(self) -> bool:
         """Change and add nodes. Return False if an answer with the ids of new ones was lost."""
@@ -144,7 +144,7 @@ def _updates(rows: RefreshRows, some: IntArray) -> WriteSet:
 def _batches(
     rows: IntArray, changes_of: Callable[[IntArray], WriteSet]
 ) -> Iterator[tuple[IntArray, bytes]]:
-    """Divide rows among writes of a limited size, and yield the rows and bytes of each."""
+    """Split rows into write sets of limited size. Yields (rows, encoded write set) pairs."""
     size = BLOCK_ROWS
     while len(some := rows[:size]):
         try:

@@ -34,11 +34,12 @@ CONNECT_TIMEOUT_SECONDS: Final = 20
 _DATABASES: Final = ("postgresql", "mysql")
 _SCHEMES: Final = (*_DATABASES, "s3", "https", "http", "iceberg")
 _ALIASES: Final = {"postgres": "postgresql", "mariadb": "mysql", "s3a": "s3"}
-# JDBC puts its name before the scheme, and SQLAlchemy a driver's name behind it.
+# Also accepts JDBC's ``jdbc:mysql://`` and SQLAlchemy's ``mysql+pymysql://``.
 _SCHEME: Final = re.compile(r"(?:jdbc:)?([a-z][a-z\d]*)(?:\+\w+)?://", re.IGNORECASE)
 _HOST: Final = r"(?:\[[^\]@]*\]|[^\[:@/?#,]*)(?::\d+)?"
 _HOSTS: Final = rf"(?P<host>{_HOST}(?:,{_HOST})*)"
-# People paste passwords with @, / and ? in them. The login ends where a valid rest begins.
+# Passwords may contain unescaped @, / and ?. So the login ends at the first @ that is followed by a
+# valid host and path.
 _OF_DATABASE: Final = re.compile(
     rf"(?:(?P<login>.*?)@)??{_HOSTS}(?P<path>/[^?@]*)?(?:\?(?P<query>[\w-]+=.*|))?", re.DOTALL
 )
@@ -64,15 +65,15 @@ class SourceAddress:
     """A parsed address. ``path`` and ``query`` are percent-encoded as the user wrote them."""
 
     scheme: str
-    host: str  # with its port; a bucket; or a catalog
+    host: str  # host[:port], or the name of an S3 bucket or Iceberg catalog
     path: str
     query: str = field(default="", repr=False)
-    user: str = field(default="", repr=False)  # on the web, it may be a token
+    user: str = field(default="", repr=False)  # kept out of repr: for HTTP, it may be a token
     password: str = field(default="", repr=False)
 
     @classmethod
     def parse(cls, text: str) -> SourceAddress:
-        """Raises ``FileProblem``, whose message does not repeat the text."""
+        """Parse a URL. Raises ``FileProblem``, whose message omits the possibly secret text."""
         start = _SCHEME.match(text)
         assert start is not None, "callers ask is_address first"
         scheme = _ALIASES.get(start[1].lower(), start[1].lower())
@@ -112,7 +113,7 @@ class SourceAddress:
         return {unquote(name): unquote(value) for name, _, value in pairs}
 
     def with_login(self, login: SourceLogin) -> SourceAddress:
-        """This address with the parts of a login that it lacks."""
+        """A copy of this address, with a missing user or password taken from ``login``."""
         user = self.user or self.parameters.get("user") or login.user
         password = self.password or self.parameters.get("password") or login.password
         return replace(self, user=user, password=password)

@@ -29,7 +29,7 @@ __all__ = ["BYTES", "DECIMAL", "FLAG", "OTHER", "TIME_SPAN", "CellReader", "Sour
 DECIMAL: Final = "decimal"
 BYTES: Final = "bytes"  # in hexadecimal after \x
 FLAG: Final = "flag"  # an integer whose 0 and 1 are Booleans
-TIME_SPAN: Final = "time span"  # a time of day, or a duration if no day has that time
+TIME_SPAN: Final = "time span"  # a time of day, or a duration if negative or 24 hours or more
 OTHER: Final = "other"  # the graph has no such type
 
 _INFINITE: Final = {"infinity": "9999-12-31 23:59:59.999999", "-infinity": "0001-01-01 00:00:00"}
@@ -49,7 +49,7 @@ class SourceType:
 
 
 class CellReader:
-    """Reads one column. ``note`` is given a kind of change to its values, and an example."""
+    """Converts one column. ``note(description, example)`` is called when a value is altered."""
 
     def __init__(self, kind: SourceType, nested: bool, note: Callable[[str, str], None]) -> None:
         self._kind = kind
@@ -90,7 +90,8 @@ class CellReader:
                 return array_cells(array.cast(arrow.int64()))
             if _all_match(array, _SHORT_FRACTION) and _all_match(array, r"\."):
                 return array_cells(array.cast(arrow.float64()))
-        convert = cache(self._array if kind.is_array else self._value)  # columns repeat values
+        # Cached, because the values in a column often repeat.
+        convert = cache(self._array if kind.is_array else self._value)
         return [None if cell is None else convert(cell, kind.name) for cell in array_cells(array)]
 
     def _array(self, text: str, name: str) -> Any:
@@ -145,7 +146,8 @@ class CellReader:
         if text.startswith("0000-00-00"):
             self._note("has the date 0000-00-00, which is a missing value", "")
             return None
-        if text in _INFINITE:  # so that comparisons with other dates keep their results
+        # Infinity becomes the last or first date, so that comparisons with other dates still hold.
+        if text in _INFINITE:
             self._note(f"has {text}, which becomes {_INFINITE[text][:10]}", "")
             text = _INFINITE[text][: 10 if name == "date" else None]
         if not _ORDINARY_DAY.match(text):
@@ -157,7 +159,8 @@ class CellReader:
         is_integer, number = exact.as_tuple().exponent == 0, float(exact)
         if is_integer and INT64_MIN <= exact <= INT64_MAX:
             return int(exact)
-        if is_integer or (exact.is_finite() and math.isinf(number)):  # the value may be a key
+        # Keep the number as text and do not round it, because it may be a key.
+        if is_integer or (exact.is_finite() and math.isinf(number)):
             self._note("has numbers beyond 64 bits; they stay text", text)
             return text
         if exact.is_finite() and Decimal(repr(number)) != exact:

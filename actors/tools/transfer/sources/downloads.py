@@ -26,7 +26,8 @@ from rayft.actors.tools.transfer.tables.lake_folders import METADATA_FOLDERS
 __all__ = ["Downloads"]
 
 _SILENCE_SECONDS_MAX: Final = 60
-_OBJECTS_MAX: Final = 200_000  # below one address, since each becomes a local file
+# The most S3 objects under one address. Each becomes a local file.
+_OBJECTS_MAX: Final = 200_000
 
 
 class Downloads:
@@ -36,7 +37,7 @@ class Downloads:
         self._folder = Path(tempfile.mkdtemp(prefix="rayft-import-")).resolve()
         self.close = weakref.finalize(self, shutil.rmtree, self._folder, ignore_errors=True)
         self._buckets = self._folder / "s3"
-        self._addresses = {f"{self._buckets}/": "s3://"}  # by the local path that stands for each
+        self._addresses = {f"{self._buckets}/": "s3://"}  # maps local paths to their URLs
         self._listed: set[Path] = set()
         self._pending: set[Path] = set()
 
@@ -84,13 +85,13 @@ class Downloads:
                 self._listed.add(path)
                 self._pending.add(path)
             elif path.is_file() and path not in self._listed:
-                # A case-insensitive file system, as on macOS.
+                # Two object names have collided on a case-insensitive file system, as on macOS.
                 raise FileProblem(f"{path} differs from another name only in case; rename one")
         self.fetch(self._path_of(top).glob("*.cypher"))  # the schema of an export of Kuzu
         return self._path_of(top)
 
     def _metadata_above(self, key: str) -> list[str]:
-        """The objects that show whether a key lies within a table of a data lake."""
+        """The Delta Lake, Iceberg or Hudi metadata objects in the parent folders of an S3 key."""
         found = []
         for parent in PurePosixPath(key).parents[:-1]:
             for name in METADATA_FOLDERS:
@@ -138,11 +139,12 @@ class _EncryptedRedirects(urllib.request.HTTPRedirectHandler):
 
 
 def _file_name(address: SourceAddress, headers: Any) -> str:
-    """A name whose stem names the table, and whose ending tells the format."""
+    """The local name of a download. Its stem names the table, and its extension the format."""
     name = PurePosixPath(unquote(address.path)).name.lstrip(".") or "table"
     given = PurePosixPath(headers.get_filename("")).suffix
     if PurePosixPath(name).suffix:
         return name
     ending = given or mimetypes.guess_extension(headers.get_content_type()) or ""
-    # Only the user's own address may say that a file is a script, which would be run.
+    # Ignore a script extension that comes from the server's headers. Scripts are executed, so only
+    # the user's URL may mark a file as one.
     return name if ending.lower().startswith((".cy", ".cql")) else name + ending

@@ -18,7 +18,8 @@ from rayft.actors.tools.transfer.tables.table import Table
 
 __all__ = ["LakeReader", "current_metadata"]
 
-# s3fs finds endpoint and login as for any other file, and asks nobody else for a bucket's region.
+# Make pyiceberg use s3fs, which finds the endpoint and login as for other S3 files, and contacts no
+# other host to learn a bucket's region.
 _ICEBERG_IO: Final = {"py-io-impl": "pyiceberg.io.fsspec.FsspecFileIO"}
 
 
@@ -67,7 +68,8 @@ class LakeReader:
     def _of_iceberg(self, name: str, origin: str, table: Any) -> Table:
         scan, schema = table.scan(), table.schema()
         reader = _iceberg("io.pyarrow").ArrowScan(table.metadata, table.io, schema, scan.row_filter)
-        # Given all files at once, pyiceberg reads them into memory as fast as it can.
+        # Scan one file at a time. Given all files, pyiceberg reads them into memory as fast as it
+        # can.
         batches = (one for task in scan.plan_files() for one in reader.to_record_batches([task]))
         copied = self._copied(name, origin, schema.as_arrow(), batches)
         key = schema.identifier_field_names()
@@ -77,7 +79,8 @@ class LakeReader:
 
     def _copied(self, name: str, origin: str, schema: Any, batches: Iterable[Any]) -> Table:
         arrow = needed("pyarrow")
-        # A slice of a view keeps the bytes of all its rows.
+        # Cast Arrow's view types to plain ones, because a slice of a view retains the bytes of all
+        # rows.
         plain = {arrow.string_view(): arrow.string(), arrow.binary_view(): arrow.binary()}
         schema = arrow.schema([(one.name, plain.get(one.type, one.type)) for one in schema])
 
@@ -105,11 +108,12 @@ def current_metadata(folder: Path) -> tuple[Path, list[str]]:
     highest = max(versions.values())
     newest = [name for name, version in versions.items() if version == highest]
     remedy = "name the current metadata file, or iceberg://CATALOG/NAMESPACE.TABLE"
-    # Two first versions are left by a table that was dropped and created again.
+    # A table that was dropped and created again has two metadata files of version 0.
     if len(newest) > 1 or list(versions.values()).count(0) > 1:
         raise FileProblem(
             f"only its catalog knows the state of the Iceberg table {folder}: {remedy}"
         )
-    # Without a catalog, a commit is the rename to v<N>.metadata.json.
+    # A table without a catalog commits by renaming a file to v<N>.metadata.json. A file with any
+    # other name may belong to a failed commit.
     note = f"{newest[0]} is read as its newest state. If a commit may have failed, {remedy}"
     return folder / "metadata" / newest[0], [] if newest[0].startswith("v") else [note]

@@ -36,7 +36,7 @@ _FETCHED_ROWS: Final = 1_000
 _SILENCE_SECONDS_MAX: Final = 900  # a query may sort for a long time before its first row
 _PARAMETERS: Final = ("unix_socket", "ssl_mode", "ssl_ca", "ssl_cert", "ssl_key")
 _SSL_MODES: Final = ("DISABLED", "PREFERRED", "REQUIRED", "VERIFY_CA", "VERIFY_IDENTITY")
-# By the protocol's name of a type: the expression that reads it, and what it stands for.
+# Maps each type of the MySQL protocol to (SQL expression that selects it, import type).
 _TYPES: Final = {
     **dict.fromkeys(("TINY", "SHORT", "INT24", "LONG", "YEAR"), ("{}", "long")),
     # An unsigned BIGINT may not fit into an Integer.
@@ -141,10 +141,11 @@ class MysqlConnection:
 
     def columns(self, relation: Relation) -> list[SelectedColumn]:
         selected = "*"
-        if relation.qualified_name:  # a star would leave out invisible columns, which may be keys
+        # List the columns, because SELECT * omits invisible ones, which may be keys.
+        if relation.qualified_name:
             names = [row[0] for row in self._rows(f"SHOW COLUMNS FROM {relation.sql}")]
             selected = ", ".join(map(_quoted, names))
-            # MariaDB adds the hidden end of a row's lifetime to the key of a versioned table.
+            # MariaDB adds a hidden row-end column to the key of a system-versioned table. Drop it.
             relation.primary_key = tuple(name for name in relation.primary_key if name in names)
         self._rows(f"SELECT {selected} FROM {relation.sql} AS q LIMIT 0")  # noqa: S608
         columns = []

@@ -43,7 +43,7 @@ _SETTINGS: Final = {
     "synchronize_seqscans": "off",
     "max_parallel_workers_per_gather": "0",
 }
-# For each type: the casts with which it is sent, and what it stands for.
+# Maps each PostgreSQL type to (the casts applied when selecting it, import type).
 _TYPES: Final = {
     "bool": ("bool", "boolean"),
     **dict.fromkeys(("int2", "int4", "int8", "oid"), ("int8", "long")),

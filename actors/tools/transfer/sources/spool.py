@@ -26,9 +26,10 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Spool", "SpooledTable"]
 
-_BLOCK_BYTES: Final = 16 * 2**20  # from this size on, a block does not wait for more rows
+_BLOCK_BYTES: Final = 16 * 2**20  # a block is cut at this size, even with fewer rows than usual
 _EXAMPLE_CHARS: Final = 40
-# The type in a mapping for a type of a source. Others are found from the converted cells.
+# Maps source types to the column types of a mapping. Other types are inferred from the converted
+# cells.
 _COLUMN_TYPES: Final = {
     **{name: name for name in ("boolean", "double", "long", "string")},
     **dict.fromkeys((DECIMAL, FLAG, JSON), NATIVE),
@@ -36,7 +37,7 @@ _COLUMN_TYPES: Final = {
 
 
 class Spool:
-    """A file of Arrow tables. It has no name, so that even a killed import leaves nothing."""
+    """An unlinked temporary file of Arrow tables, which disappears even after a kill."""
 
     def __init__(self) -> None:
         self._file = tempfile.TemporaryFile(prefix="rayft-import-")  # noqa: SIM115
@@ -101,7 +102,7 @@ class SpooledTable(Table):
         return needed("pyarrow").Table.from_arrays(arrays, self.header)
 
     def _in_blocks(self, pieces: Iterable[Any]) -> Iterator[Any]:
-        """Cut and join pieces of any size to blocks, each of which becomes one write."""
+        """Regroup Arrow tables of any size into blocks, each of which becomes one write."""
         joined = partial(needed("pyarrow").concat_tables, promote_options="permissive")
         waiting: list[Any] = []
         size = rows = size_bytes = 0

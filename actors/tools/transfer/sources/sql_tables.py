@@ -87,7 +87,8 @@ def sql_tables(
         chosen, notes = _chosen(connection.relations(), request, shown)
         connection.begin_snapshot(chosen)
     described = []
-    for relation in chosen:  # all of them first, so that a wrong query fails at once
+    # Describe all relations before copying any, so that an invalid query fails early.
+    for relation in chosen:
         with reading(origin := f"{shown}[{relation.name}]", address):
             described.append((relation, origin, connection.columns(relation)))
     tables: list[Table] = []

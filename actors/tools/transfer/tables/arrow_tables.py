@@ -39,8 +39,8 @@ _PART: Final = re.compile(
     rf"(part[-.]\d.*|data_\d+|0+\d{{0,4}}|[\da-f]{{32}}-\d+|{RAY_PART})\.parquet"
 )
 _UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError)
-# In Thrift's compact protocol: a schema element of INT64 up to the length of its name, and the
-# converted type that follows the name.
+# Matches an INT64 schema element in a Parquet footer (Thrift compact protocol), and captures the
+# length of its name. ``_SERIAL`` and ``_INT_64`` encode the converted type after the name.
 _INTEGER_COLUMN: Final = re.compile(rb"\x15\x04\x25[\x00\x02]\x18([\x01-\x7f])")
 _SERIAL, _INT_64 = b"\x25\x2c", b"\x25\x24"
 _FOOTER_BYTES_MAX: Final = 2**28
@@ -76,7 +76,7 @@ class ParquetTable(Table):
         whole = _data_set(paths[0]) if is_part(paths[0]) else paths[0]
         super().__init__(table_name(whole.absolute()), str(whole), self._names, count, paths)
         if whole.is_dir() and parts_in(whole) == self.paths:
-            self.sources = [whole]  # the next delivery has other parts
+            self.sources = [whole]  # save the folder: a later export has other part files
         if len(schemas) > 1:
             self.notes.append("its parts have different columns, and are read as one table")
         if numbers:
@@ -139,7 +139,7 @@ class ParquetTable(Table):
                     done = stop
 
     def _tables(self, path: Path, file: Any) -> Iterator[tuple[Any, Any]]:
-        """Yield each block of a file with INT96 as microseconds, and as nanoseconds."""
+        """Yield each block twice, as a pair: with INT96 read as microseconds and as nanoseconds."""
         first = next(file.iter_batches(batch_size=1), None)
         size = block_rows([] if first is None else [*map(_typed_cells, first.columns)])
         tables = (self._columns([batch]) for batch in file.iter_batches(batch_size=size))
@@ -152,7 +152,7 @@ class ParquetTable(Table):
 
 
 def _with_serials_as_integers(path: Path) -> bytes | None:
-    """A file's footer without SERIAL, a type that only Kuzu knows; None if it has no such type."""
+    """A Parquet footer with Kuzu's own type SERIAL changed to INT_64; None if it has no SERIAL."""
     with path.open("rb") as file:
         size = file.seek(0, 2)
         file.seek(max(size - 8, 0))
@@ -191,7 +191,10 @@ def _data_set(part: Path) -> Path:
 
 
 def _partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
-    """The partition columns that each file's folders name, as integers where all are such."""
+    """Each file's partition values, from folder names such as ``year=2024``.
+
+    A column becomes integers if all of its values are integers.
+    """
     found: dict[Path, dict[str, Any]] = {}
     for path in paths:
         folders = path.relative_to(_data_set(path)).parts[:-1] if is_part(path) else ()
@@ -222,7 +225,7 @@ def _typed_cells(column: Any) -> Sequence[Any]:
 
 
 def _with_periods(file: Any, name: str, column: Any, cells: Sequence[Any]) -> Sequence[Any]:
-    """The cells of a column, as text if they are the numbers of pandas' periods."""
+    """Convert pandas periods, which are stored as ordinals, to text. Other cells are unchanged."""
     if "period" in str(column.type) or str(column.type) == "int64":
         for one in (file.schema_arrow.pandas_metadata or {}).get("columns", ()):
             if one["name"] == name and (found := _PANDAS_PERIOD.fullmatch(one["numpy_type"])):

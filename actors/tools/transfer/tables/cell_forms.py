@@ -13,12 +13,13 @@ _DAY: Final = r"(?:0?[1-9]|[12]\d|3[01])"
 _MONTH: Final = r"(?:0?[1-9]|1[0-2])"
 _CLOCK: Final = r"[T ]\d\d?:\d\d(?::\d\d(?:\.\d+)?)?"
 _MONTH_NAME: Final = f"(?i:{'|'.join(MONTH_NAMES)})"
-_BLANKS: Final = " \u00a0\u202f'\u2019"  # between thousands
+_BLANKS: Final = " \u00a0\u202f'\u2019"  # the spaces and apostrophes that separate thousands
 _UNBROKEN: Final = rf"[1-9]\d{{0,2}}(?:[{_BLANKS[1:]}]\d{{3}}){{1,4}}"
 
 
 def _decimal(point: str, comma: str) -> str:
-    # Groups with plain blanks need a fraction: without one, they may be a telephone number.
+    # Digits grouped by ordinary spaces count as a number only with a fraction, since "123 456 789"
+    # may be a telephone number.
     spaced = rf"[1-9]\d{{0,2}}(?:[{_BLANKS}]\d{{3}})+(?={point})|{_UNBROKEN}"
     whole = rf"(?:0|[1-9]\d{{0,17}}|[1-9]\d{{0,2}}(?:{comma}\d{{3}})+|{spaced}|(?={point}\d))"
     return rf"[-\u2212]?(?:{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?|inf|Infinity|NaN)"
@@ -32,7 +33,7 @@ _FORMS: Final[dict[Form, str]] = {
     ("long", ","): r"-?(?:0|[1-9]\d{0,17}|[1-9]\d{0,2}(?:\.\d{3}){1,4})",
     ("double", "."): _decimal(r"\.", ","),
     ("double", ","): _decimal(",", r"\."),
-    ("boolean", ""): r"(?i:true|false)|t|f",  # the letters are PostgreSQL's
+    ("boolean", ""): r"(?i:true|false)|t|f",  # PostgreSQL writes t and f
     ("date", ""): rf"\d{{4}}([-/.])\d\d\1\d\d|{_DAY}[ -]{_MONTH_NAME}[ -]\d{{4}}",
     ("localdatetime", ""): rf"\d{{4}}([-/])\d\d\1\d\d(?:{_CLOCK})?",
     ("datetime", ""): rf"\d{{4}}-\d\d-\d\d{_CLOCK}(?:Z| UTC| ?[+-]\d\d(?::?\d\d)?)",
@@ -42,7 +43,8 @@ _FORMS: Final[dict[Form, str]] = {
     ("localdatetime", "mdy"): rf"{_MONTH}([/-]){_DAY}\1\d{{4}}(?:{_CLOCK}(?: [AP]M)?)?",
 }
 PATTERNS: Final = {form: re.compile(text, re.ASCII) for form, text in _FORMS.items()}
-# Columns of text that can look like numbers or truth values: version 1.10, code 1E5, sex f.
+# The names of columns that stay text although they look like floats or Booleans, such as version
+# "1.10", code "1E5" or sex "f".
 TEXT_NAMES: Final = {
     "double": re.compile(r"(version|release|code|sku)$", re.IGNORECASE),
     "boolean": re.compile(r"(sex|gender)$", re.IGNORECASE),
@@ -50,6 +52,6 @@ TEXT_NAMES: Final = {
 
 
 def types_of_text(text: str, reading: TextConventions) -> list[str]:
-    """The types whose form a cell has, the narrowest first. ``007`` has none, and stays text."""
+    """The types whose pattern matches ``text``, the narrowest first. ``007`` matches none."""
     ways = ("", reading.decimal or ".", reading.dates)
     return [kind for (kind, way), form in PATTERNS.items() if way in ways and form.fullmatch(text)]

@@ -1,4 +1,4 @@
-"""Records of tables by columns, and those of a CSV file, a piece of the file at a time.
+"""Defines ``TableBlock``, a columnar batch of records, and reads CSV files into such blocks.
 
 An empty cell is ``None``, and an empty cell in quotes is an empty string, as in
 ``neo4j-admin database import``.
@@ -29,7 +29,7 @@ class TableBlock:
     lines: IntArray  # the line on which each record begins
     columns: Sequence[Sequence[Any]]
     broken: Sequence[tuple[int, str]] = field(default=())  # lines that cannot be read, and why
-    file: str = ""  # if the table has several
+    file: str = ""  # the source file, if the table has several files
 
 
 def read_blocks(

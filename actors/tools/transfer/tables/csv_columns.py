@@ -42,7 +42,7 @@ from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["ESCAPED", "NATIVE", "ImportColumn", "is_type", "parse_header"]
 
-NATIVE: Final = "native"  # in place of a type: each cell stays what its file says it is
+NATIVE: Final = "native"  # a pseudo-type: each cell keeps the type that it has in its file
 ROLES: Final = frozenset({"ID", "LABEL", "START_ID", "END_ID", "TYPE", "IGNORE"})
 # An empty marker column. It says that the file's text may be escaped with an apostrophe or
 # backslashes.
@@ -68,7 +68,7 @@ class ImportColumn:
     trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
     declared: bool = False  # whether the header has named the type
     trims_members: bool = False  # blanks around the members of a list are dropped
-    keeps_misfits: bool = False  # a cell that is not of the type keeps its own, and is no error
+    keeps_misfits: bool = False  # a cell of another type is kept as it is, instead of failing
 
     @property
     def is_list(self) -> bool:
@@ -111,7 +111,8 @@ class ImportColumn:
                 return Vector(Kind.STRING, np.array(cells, dtype=object)), {}
             if (found := self._parsed_at_once(cells, text)) is not None:
                 return found, {}
-            # Columns repeat their values, and most types take long to read.
+            # Parse each distinct value once, because values repeat and most types are slow to
+            # parse.
             known = {cell: self._attempt(cell, nested) for cell in set(cells)}
             values = [known[cell] for cell in cells]
         else:
@@ -121,7 +122,7 @@ class ImportColumn:
             values = [None if type(value) is ValueError else value for value in values]
         try:
             return Vector.from_values(values), wrong
-        except OverflowError:  # whole numbers of other programs, beyond 64 bits
+        except OverflowError:  # some integers do not fit into 64 bits
             large = [
                 n for n, v in enumerate(values) if type(v) is int and not -(2**63) <= v < 2**63
             ]
@@ -175,7 +176,8 @@ class ImportColumn:
             return float(value)
         if is_exact and self.type == "long" and value == int(value):
             return int(value)
-        if type(value) is Date and self.type == "localdatetime":  # a workbook's midnight
+        # A workbook returns a date-time at midnight as a plain date.
+        if type(value) is Date and self.type == "localdatetime":
             return DateTime(value.year, value.month, value.day)
         return value
 

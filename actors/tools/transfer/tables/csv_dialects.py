@@ -40,7 +40,7 @@ class CsvDialect:
     name: str
     has_quotes: bool
     has_escapes: bool
-    note: str  # for a user who has not named the dialect
+    note: str  # shown to the user when this dialect was detected, not specified
     escape: re.Pattern[str] = _ESCAPE
     swaps_quotes: bool = False  # whether an apostrophe is the quote, and a quote is text
 
@@ -77,7 +77,7 @@ DIALECTS: Final = {one.name: one for one in (_CSV, _MYSQL, _TEXT, _PLAIN, _LEGAC
 
 
 class _Masked(io.TextIOBase):
-    """CSV text in which stand-ins replace the quotes, delimiters and line ends of cells."""
+    """A CSV stream in which literal quotes, delimiters and line ends become placeholders."""
 
     def __init__(self, text: IO[str], dialect: CsvDialect, delimiter: str) -> None:
         self._text = text
@@ -125,9 +125,10 @@ def _ends_in_escape(line: str) -> bool:
 
 
 def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: bool) -> CsvDialect:
-    r"""Guess a CSV file's dialect, by its signs or by which one breaks fewer records.
+    r"""Guess a CSV file's dialect. Among plausible ones, that with the fewest bad records wins.
 
-    The sign of escapes is ``\N`` for null, in a file whose other backslashes can all be escapes.
+    Backslash escapes are preferred if the file has ``\N`` for null, and all its other backslashes
+    are valid escapes.
     """
     escaped, has_nulls = _backslashes(file, delimiter)
     can_escape = bool(escaped - {"N"}) and escaped <= _ESCAPABLE | {delimiter}
@@ -136,7 +137,8 @@ def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: b
     if not file.quotes:
         candidates = [_TEXT if quoted is _MYSQL else _CSV]
     elif delimiter in "\t|" and not is_header_quoted and width > 1:
-        # Where both fit, PostgreSQL's text format is likelier than quotes beside its nulls.
+        # A tab-separated file with \N is probably PostgreSQL's text format, so the unquoted dialect
+        # wins a tie.
         candidates.insert(0 if has_nulls and delimiter == "\t" else len(candidates), unquoted)
     best, fewest = candidates[0], 2**63
     for dialect in dict.fromkeys(candidates) if len(set(candidates)) > 1 else ():
@@ -169,7 +171,9 @@ def _faults(dialect: CsvDialect, file: TextFile, delimiter: str, width: int) -> 
     try:
         for block in dialect.blocks(file, delimiter, width):
             count += len(block.broken)
-            if delimiter != "," and not dialect.has_escapes:  # prose has commas and line ends
+            # A multi-line cell with a whole record's delimiters suggests a stray quote. Commas are
+            # exempt, because ordinary prose has them.
+            if delimiter != "," and not dialect.has_escapes:
                 spanning = (c for cells in block.columns for c in cells if c and "\n" in c)
                 count += sum(cell.count(delimiter) >= width - 1 for cell in spanning)
     except BadRecord:

@@ -43,7 +43,7 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
     """
     sample = list(islice(lines, 4 * _SAMPLE))
     declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
-    if declared:  # a line for Excel
+    if declared:  # Excel's "sep=;" line names the delimiter
         delimiter, sample[0] = declared[1], "\n"
     if not delimiter:
         delimiter = max(DELIMITERS, key=lambda one: _regularity(sample, one))
@@ -53,7 +53,8 @@ def find_layout(lines: Iterable[str], delimiter: str = "") -> CsvLayout:
     usual = Counter(len(cells) for _, cells in found).most_common(1)[0][0]
     for line, cells in found:
         filled = sum(cell is not None for cell in cells)
-        has_index = usual == len(cells) == 2 and cells[0] is None  # pandas gives it no name
+        # Pandas leaves the header of its index column empty.
+        has_index = usual == len(cells) == 2 and cells[0] is None
         if filled >= max(usual - 1, 1 if usual == 1 else 2) or has_index or _names_graph(cells):
             notes = []
             if line != found[0][0]:
@@ -79,7 +80,7 @@ def _sampled(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
 
 
 def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:
-    """How many sample records share the commonest width above one, and that width."""
+    """Score a delimiter as (records, width) of the most common record width above one."""
     widths = Counter(len(cells) for _, cells in _sampled(sample, delimiter))
     widths.pop(1, None)
     width, count = max(widths.items(), key=lambda item: (item[1], item[0]), default=(0, 0))

@@ -113,7 +113,7 @@ class CsvTable(Table):
         if trims := is_gremlin_header(header):  # in Neptune's files, only quotes keep blanks
             header = [cell and cell.strip() for cell in header]
         for block in dialect.blocks(file, self._layout.delimiter, len(header), self._cuts, trims):
-            # Files that belong together may each have the header.
+            # Drop the header row, which each file of a group may repeat.
             if header[0] in block.columns[0] or (block.lines[:1] <= header_line).any():
                 rows = zip(block.lines.tolist(), *block.columns, strict=True)
                 kept = [row[0] > header_line and [*row[1:]] != header for row in rows]

@@ -62,7 +62,7 @@ class _ExportedCsvFile:
 
 
 def _fit(one: str, other: str) -> bool:
-    """Whether a column can have both types: a list without members fits every list."""
+    """Whether two types can share a column. The empty list, ``[]``, fits any list type."""
     if "[]" in (one, other):
         return all(kind.endswith("[]") and kind != "byte[]" for kind in (one, other))
     return one == other
@@ -130,7 +130,7 @@ class CsvWriter:
                 table.types[name] = kind
                 table.places.setdefault(name, len(table.places))
         if not self._raw and any(name != name.strip() for name in key[1:]):
-            table.escaped = True  # so that an import leaves the blanks
+            table.escaped = True  # the marker keeps an import from trimming these names
         texts, last = [ids, ",", self._cell(names, table)], -1
         for place, value in sorted([(table.places[name], v) for name, v in properties.items()]):
             texts += "," * (place - last), "" if value is None else self._cell(value, table)

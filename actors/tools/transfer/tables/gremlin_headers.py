@@ -31,7 +31,7 @@ def is_gremlin_header(cells: Sequence[str | None]) -> bool:
 def parse_gremlin_header(
     cells: Sequence[str | None], file: str, reading: TextConventions
 ) -> list[ImportColumn]:
-    """Parse such a header as ``parse_header`` does, which says what is raised."""
+    """Parse a Gremlin header into columns. Raises ``FileProblem`` as ``parse_header`` does."""
     texts = [(cell or "").strip() for cell in cells]
     roles = _OF_EDGES if "~from" in texts or "~to" in texts else _OF_VERTICES
     if reading.array_delimiter == ";":

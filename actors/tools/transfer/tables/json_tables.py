@@ -23,7 +23,8 @@ from rayft.actors.tools.transfer.text_files import TextFile
 
 __all__ = ["first_object", "json_tables"]
 
-# More columns mean that the members of an object are data, such as ids, and not names.
+# The limit on distinct keys. With more, the keys are probably data, such as ids, and not column
+# names.
 COLUMNS_MAX: Final = 2_000
 
 _LINKS: Final = ("links", "edges")
@@ -141,7 +142,7 @@ def _names_by_position(links: Any, nodes: Any) -> bool:
         return False
     cells = [link.get(end) for link in links for end in _ENDS]
     texts = [id_text(cell) for cell in cells if isinstance(cell, int | float | str)]
-    ends = [text for text in texts if text.isdecimal()]  # the import names the other links
+    ends = [text for text in texts if text.isdecimal()]  # the import reports any others
     if 2 * len(ends) <= len(cells) or not set(map(str, range(len(nodes)))).issuperset(ends):
         return False
     for name in nodes[0]:
@@ -194,7 +195,8 @@ def _unwrapped(value: dict[str, Any]) -> Any:
         return value
     ((name, inner),) = value.items()
     with suppress(ValueError, TypeError, OverflowError):
-        if name == "$date" and not isinstance(inner, str):  # milliseconds, before 1970
+        # MongoDB writes a date before 1970 as a number of milliseconds.
+        if name == "$date" and not isinstance(inner, str):
             count = _unwrapped(inner) if isinstance(inner, dict) else inner
             return (_EPOCH + timedelta(milliseconds=count)).isoformat()
         if name in _WRAPPERS and isinstance(inner, str):

@@ -26,7 +26,7 @@ __all__ = [
 DELTA: Final = "Delta Lake"
 ICEBERG: Final = "Iceberg"
 METADATA_FOLDERS: Final = {"_delta_log": DELTA, "metadata": ICEBERG, ".hoodie": "Hudi"}
-# The name of a file with one version of an Iceberg table, whose number is the first group.
+# Matches the metadata file of one version of an Iceberg table. Group 1 is the version number.
 ICEBERG_METADATA: Final = re.compile(r"v?(\d+)(-[\da-f-]+)?(\.gz)?\.metadata\.json(\.gz)?")
 
 
@@ -41,7 +41,7 @@ def lake_format(folder: Path) -> str:
 
 
 def refuse_lake_files(folders: Iterable[Path]) -> None:
-    """Raise ``FileProblem`` if one of these folders is such a table, or lies within one."""
+    """Raise ``FileProblem`` if a folder is, or is inside, a Delta Lake, Iceberg or Hudi table."""
     absolute = {folder.resolve() for folder in set(folders)}
     for folder in sorted(absolute.union(*(one.parents for one in absolute))):
         if found := lake_format(folder):

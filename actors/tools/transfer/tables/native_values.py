@@ -1,4 +1,4 @@
-"""Python's values, as readers of typed formats give them, as the values of properties."""
+"""Converts the Python values that readers of typed formats return to property values."""
 
 from __future__ import annotations
 

@@ -29,7 +29,8 @@ ROWS: Final = 10_000  # the rows that are written in one batch
 WAITING_MAX: Final = 100_000  # the most rows that are buffered across all files
 _IDS: Final = (":ID", ":LABEL", ":START_ID", ":END_ID", ":TYPE")
 _NATIVE: Final = ("string", "long", "double", "boolean", "")
-_LONG_VECTOR: Final = "vector{type:INTEGER}"  # doubles hold the coordinates of all other vectors
+# The only vector type that is stored as int64. Doubles hold the coordinates of all others.
+_LONG_VECTOR: Final = "vector{type:INTEGER}"
 
 
 def import_arrow() -> tuple[ModuleType, ModuleType]:
@@ -124,7 +125,7 @@ class ParquetWriter:
         file.rows = []
 
     def _table(self, file: _ExportedParquetFile) -> Any:
-        """The waiting rows as a table. No row is asked for a column that it lacks."""
+        """Convert the buffered rows to an Arrow table, visiting only the cells that rows have."""
         cells: dict[str, tuple[list[int], list[Any]]] = {n: ([], []) for n in file.schema.names}
         for number, row in enumerate(file.rows):
             for name, value in row.items():

@@ -73,7 +73,10 @@ def _spool(
 
 
 def _cast(array: Any, kind: Any) -> Any:
-    """Cast an Arrow array to a wider type. Only the newest Arrow can add a struct's fields."""
+    """Cast an Arrow array to a wider type.
+
+    Structs are rebuilt here, because only the newest Arrow can add fields in a cast.
+    """
     arrow, _ = import_arrow()
     if array.type == kind:
         return array

@@ -46,7 +46,7 @@ def is_of_ray(kind: Any) -> bool:
 
 
 def column_cells(array: Any, in_nanos: Any, types: Iterator[str]) -> Sequence[Any]:
-    """The cells of a column, which takes its own leaves' types from ``types``.
+    """Convert a Parquet column to cells, consuming one item of ``types`` for each of its leaves.
 
     INT96 was read as microseconds for ``array``, and as nanoseconds for ``in_nanos``.
     """
@@ -101,6 +101,9 @@ def _is_timestamp(array: Any) -> bool:
 
 
 def _further_nanos(in_micros: Any, in_nanos: Any) -> Any:
-    """The nanoseconds after each microsecond. Both terms overflow alike, so this is exact."""
+    """The sub-microsecond part of each timestamp, in nanoseconds.
+
+    Both terms of the subtraction wrap around alike on overflow, so the result is exact.
+    """
     micros, nanos = (one.view("int64").fill_null(0).to_numpy() for one in (in_micros, in_nanos))
     return nanos - 1000 * micros

@@ -20,7 +20,7 @@ _TABLES: Final = """
 SELECT name, sql FROM sqlite_master WHERE type = 'table' AND substr(name, 1, 7) <> 'sqlite_'
 ORDER BY name
 """
-# The tables in which full-text indexes and R*Trees keep their data, after their own name.
+# Matches the shadow tables of full-text indexes and R*Trees. Group 1 is the virtual table's name.
 _SHADOW: Final = re.compile(
     "(.*)_(config|content|data|docsize|idx|segdir|segments|stat|node|parent|rowid)", re.DOTALL
 )
@@ -91,7 +91,10 @@ class _SqliteTable(Table):
 def _as_the_key_is_spelled(
     database: sqlite3.Connection, columns: list[str], table: str, key: tuple[str, ...]
 ) -> dict[str, str]:
-    """Expressions for a foreign key's columns, if its key has a collation such as NOCASE."""
+    """SQL expressions that read a foreign key's values as the referenced row spells them.
+
+    The spellings can differ under a collation such as NOCASE. Without one, the result is empty.
+    """
     if not database.execute(_HAS_COLLATION, [table]).fetchall():
         return {}
     there = sorted(database.execute(_COLUMNS, [table]), key=lambda row: row[2])

@@ -18,8 +18,9 @@ from rayft.actors.tools.transfer.tables.csv_blocks import TableBlock
 __all__ = ["BLOCK_ROWS", "RAY_PART", "ForeignKey", "Table", "block_rows", "blocks_of", "table_name"]
 
 BLOCK_ROWS: Final = 10_000
-# A batch of relationships costs something for each part of the graph that it touches, however few
-# its rows. So a list of edges by numbers, whose rows are small, is read in larger blocks.
+# A batch of relationships has a fixed cost for each part of the graph that it touches. So a table
+# with only a few numeric columns, such as an edge list, is read in blocks of
+# ``_NARROW_BLOCKS * BLOCK_ROWS`` rows.
 _NARROW_BLOCKS = 10
 _NARROW_COLUMNS_MAX: Final = 4
 # How Ray Data names the files of a data set: ids of the Dataset and the write, and a task's number.
@@ -39,18 +40,18 @@ class Table:
     """A table of a file: named columns, whose rows are the same each time they are read."""
 
     is_text = False  # whether all cells are text, so that their types have to be found out
-    is_typed_in = False  # whether people typed the cells, so that text may stand for a number
-    decimal_is_unknown = False  # whether 1.234 may as well be a whole number
+    is_typed_in = False  # whether cells may be entered by hand, so that text may mean a number
+    decimal_is_unknown = False  # whether 1.234 might mean 1234
     is_declared = False  # whether a schema says what each column is, so that nothing is guessed
     is_counted = True
     delimiter = dialect = ""  # for CSV files, as a mapping file saves them
-    allows_nested = False  # whether the database that it goes to stores maps and nested lists
+    allows_nested = False  # whether the target database stores maps and nested lists
     # The format's own null markers, which replace the detected ones.
     null_marks: frozenset[str] = frozenset()
     part = ""  # the name of the sheet or table, in a file that can have several
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
-    is_numbered = False  # whether that key only gives the rows' positions, and is no property
+    is_numbered = False  # whether ``primary_key`` is only the row number, and is not stored
     ends: tuple[ForeignKey, ...] = ()  # a relationship's ends; each names a table by its ``origin``
     foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none
 
@@ -74,7 +75,7 @@ class Table:
         # The URLs of those ``paths`` that are downloaded copies.
         self.addresses: dict[str, str] = {}
         self.column_types: dict[str, str] = {}  # the types that a database has declared
-        self.text_columns: set[str] = set()  # whose mapping asks for the source's own text
+        self.text_columns: set[str] = set()  # the columns that the mapping reads as strings
         self.notes: list[str] = []
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 
@@ -84,7 +85,7 @@ class Table:
 
 
 def block_rows(columns: Sequence[Sequence[Any]]) -> int:
-    """The number of rows in each block of a table that begins with these cells."""
+    """Choose a table's block size, in rows, from the cells of its first row."""
     are_numbers = all(isinstance(cells, TypedCells) and cells.vector.typed for cells in columns)
     is_narrow = are_numbers and len(columns) <= _NARROW_COLUMNS_MAX
     return BLOCK_ROWS * (_NARROW_BLOCKS if is_narrow else 1)

@@ -87,8 +87,8 @@ class TypeGuess:
         self._forms = [form for form in PATTERNS if table.is_typed_in or "date" in form[0]]
         self._marks: set[str] = set()
         self._natives: set[type] = set()
-        self._seen = 0  # cells of text
-        self._sample: list[str] = []  # the beginnings of the first of them
+        self._seen = 0  # the number of text cells seen, counting repeats once per block
+        self._sample: list[str] = []  # the first text cells, truncated
         self._separated = ""  # the first cell with a separator between digits
         self._first: Any = None  # the first cell that has a value
         # Among the first cells: how many match each format, and the first one that does not.
@@ -154,12 +154,16 @@ class TypeGuess:
 
     @property
     def conventions(self) -> set[str]:
-        """The ways of writing numbers or dates that fit all cells, where that matters."""
+        """The decimal separators or date orders that fit all cells; empty if none is needed."""
         ways = {how for _, how in self._forms}
         return set() if "" in ways or not self._seen else ways
 
     def result(self, column: ImportColumn, settled: set[str]) -> Guessed:
-        """Decide the column's type. ``settled`` has the conventions that other columns prove."""
+        """Decide the column's type.
+
+        ``settled`` has the decimal separators and date orders that other columns show
+        unambiguously.
+        """
         way = self._way(self.conventions, column, settled)
         if way is None:
             return self._open(column, self.conventions)
@@ -179,7 +183,7 @@ class TypeGuess:
             return guessed
         if kind == "string":
             if self._natives and self._seen:
-                return guessed  # the format tells text from other values
+                return guessed  # the file format already distinguishes text from other types
             return Guessed(replace(self._typed(column, "", ""), type=kind))
         ways = self._likely_ways(kind)
         way = self._way(ways, column, settled)
@@ -187,7 +191,7 @@ class TypeGuess:
             return self._open(column, ways)
         adopted = replace(self._typed(column, kind, way), keeps_misfits=True)
         is_mixed = self._natives and self._seen and guessed.column.type == NATIVE
-        # If a typed file has "7" beside 7, the first import has kept each as it was.
+        # If a typed file mixes "7" and 7, the first import kept both types. Do the same now.
         return guessed if is_mixed and self._may_change_text(adopted) else Guessed(adopted)
 
     def _may_change_text(self, column: ImportColumn) -> bool:
@@ -197,7 +201,7 @@ class TypeGuess:
         return any(type(column.value(text)) is not str for text in self._sample)
 
     def _likely_ways(self, kind: str) -> set[str]:
-        """The ways of writing a type that fit most cells; none if the way does not matter."""
+        """The decimal separators or date orders that fit most cells; empty if none is needed."""
         family = next((one for one in _FAMILIES if kind in one), ())
         counts = {form: count for form, count in self._fitting.items() if form[0] in family}
         most = max(counts.values(), default=0)
@@ -207,7 +211,7 @@ class TypeGuess:
         return set() if "" in ways else ways
 
     def _way(self, ways: set[str], column: ImportColumn, settled: set[str]) -> str | None:
-        """Choose among the ways of writing numbers or dates; None if the user has to."""
+        """Choose a decimal separator or date order from ``ways``; None if the user must decide."""
         if len(ways) <= 1:
             return "".join(ways)
         if given := column.reading.decimal if ways & _DECIMALS else column.reading.dates:
@@ -223,7 +227,7 @@ class TypeGuess:
         return Guessed(text, open_flag=flag, example=self._separated)
 
     def _typed(self, column: ImportColumn, kind: str, way: str) -> ImportColumn:
-        """The column with a type, or as text without one, and with its marks of missing values."""
+        """Copy ``column`` with the type ``kind`` (text if empty), convention and null markers."""
         nulls = self._marks
         if self._given_nulls is None and not (kind or (self._natives and not self._seen)):
             nulls = nulls & DATABASE_NULLS if self._table.is_typed_in else set()

@@ -83,7 +83,7 @@ def workbook_tables(path: Path) -> list[Table]:
 
 
 def _cells_without_values(path: Path) -> Iterator[str]:
-    """Notes on cells that are read as empty: errors, and formulas as libraries write them."""
+    """Yield notes on cells that are read as empty: errors, and formulas never calculated."""
     errors, is_uncalculated, is_xml = 0, False, False
     with suppress(zipfile.BadZipFile), zipfile.ZipFile(path) as archive:
         names = archive.namelist()
