@@ -366,7 +366,7 @@ class Transaction:
             self._pending.extend(write_set)
         elif (self._explicit or self._shared) and self.limits.restrictions is None:
             self._pending = write_set
-        else:  # an overlay knows neither privileges nor hidden keys, so a view is asked at once
+        else:  # apply now: only the user's view, not the overlay, knows privileges and hidden keys
             self._overlay = None
             self._own_root()
             try:

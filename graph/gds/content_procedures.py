@@ -64,7 +64,7 @@ def _with_constants(chunks: Iterator[Chunk], **constants: str) -> Iterator[Chunk
 
 
 def _property_of(projection: PackedProjection, key: str, labels: Any) -> tuple[Array, Array]:
-    """The positions of the nodes with some labels that have a property, and its values there."""
+    """Return the positions of the nodes with one of ``labels``, and their values for ``key``."""
     values = projection.values(key)
     having, names = projection.properties[key].header["labels"], _names("nodeLabels", labels)
     chosen = having if "*" in names else projection.chosen("node label", projection.labels, names)
@@ -140,7 +140,9 @@ def _stream_relationships(call: Call, name: Any, keys: Any, types: Any, given: A
     projection, _ = _open(call, name, given)
     wanted, named = _names("relationshipProperties", keys), _names("relationshipTypes", types)
     chosen: Sequence[str] = projection.chosen("relationship type", projection.types, named)
-    if "*" in named:  # those that have the properties; if none has, the first one reports it
+    # '*' selects the types that have all wanted properties. If no type has them, all are kept, so
+    # that reading the first one raises the error.
+    if "*" in named:
         headers = {each: projection.types[each].header["properties"] for each in chosen}
         chosen = [each for each in chosen if set(wanted) <= set(headers[each])] or chosen
     for type_name in chosen:
@@ -229,7 +231,10 @@ _OF_ALL: tuple[Any, ...] = (["*"], {})
 
 
 def _streams(many: bool) -> Iterator[Procedure]:
-    """The procedures that stream one property, or several with a column for their names."""
+    """Declare the stream procedures for one property or, with ``many``, for several.
+
+    The procedures for several properties have an extra column with the property's name.
+    """
     ending = "Properties" if many else "Property"
     what = "some properties" if many else "a property"
     yield procedure(

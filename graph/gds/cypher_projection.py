@@ -60,7 +60,7 @@ _SIDES = (
     ("targetNodeLabels", "targetNodeProperties"),
 )
 _DATA_KEYS = frozenset([*_SIDES[0], *_SIDES[1], "relationshipType", "relationshipProperties"])
-_ENTRY_BYTES = 100  # of a node in a dictionary
+_ENTRY_BYTES = 100  # the estimated memory of one node's entry in a dictionary
 
 
 class _ProjectedRelationships:
@@ -97,7 +97,7 @@ class RowCollector:
         self._labels: dict[int, tuple[str, ...]] = {}
         self._described: dict[
             int, int
-        ] = {}  # the nodes that have properties, numbered as they came
+        ] = {}  # numbers the nodes that have properties, in order of arrival
         self._waiting: list[Mapping[str, Any]] = []
         self._values: dict[str, ValuesBuilder] = {}
         self._types: dict[str, _ProjectedRelationships] = {}
@@ -155,7 +155,11 @@ class RowCollector:
             self._budget.charge(count * (16 + 8 * len(links.values)))
 
     def draft(self, undirected: Sequence[str] = (), *, strict: bool = False) -> ProjectionDraft:
-        """Make the projection. With ``strict``, both ends of each relationship must be nodes."""
+        """Build the projection from the collected rows.
+
+        A relationship with an end that is not a collected node is dropped, or is an error if
+        ``strict`` is set.
+        """
         self.settle()
         draft = ProjectionDraft(self._execution, distinct(np.array(self._ids, dtype=np.int64)))
         ids = draft.ids
@@ -179,7 +183,8 @@ class RowCollector:
             self._budget.check()
             found = _between(ids, links, strict)
             found.undirected = "*" in undirected or name in undirected
-            # The sort of the relationships counts them meanwhile.
+            # ``add_type`` charges for these relationships while it sorts them. Release their memory
+            # for that time, so that it is not counted twice.
             self._budget.release(size := len(found.sources) * (16 + 8 * len(links.values)))
             draft.add_type(name, [found])
             self._budget.charge(size)
@@ -201,14 +206,17 @@ def _between(ids: Array, links: _ProjectedRelationships, strict: bool) -> Relati
 
 
 def _positions(ids: Array, wanted: Array) -> Array:
-    """The places of some ids among the ascending ``ids``; -1 for those that are not there."""
-    if len(ids) < 4 * len(wanted):  # a table is many times as fast as searching
+    """Return the index of each of ``wanted`` in the sorted ``ids``, or -1 if it is absent."""
+    if len(ids) < 4 * len(wanted):  # a lookup table is many times faster than binary search
         return Numbering(ids)[wanted]
     return np.where(among(wanted, ids), np.searchsorted(ids, wanted), -1).astype(np.int32)
 
 
 def _node_ids(values: Vector, what: str) -> tuple[Array, Array, bool]:
-    """The ids of a column's nodes, where it is not null, and whether all were given as nodes."""
+    """Read a column of nodes or integer ids.
+
+    Returns the ids, a mask of the non-null rows, and whether all values were nodes.
+    """
     present = ~values.null_mask()
     if values.kind in (Kind.NODE, Kind.INT):
         ids, are_nodes = values.data, values.kind is Kind.NODE
@@ -224,7 +232,7 @@ def _node_ids(values: Vector, what: str) -> tuple[Array, Array, bool]:
 
 
 class _ProjectionBuilder:
-    """The projection that one group of rows makes."""
+    """Builds the projection for one aggregation group of ``gds.graph.project``."""
 
     def __init__(self, execution: Execution, name: Any, given: Any) -> None:
         UserCatalog(execution.context).check_free(name)
@@ -289,7 +297,7 @@ class _ProjectionState(AggregateState):
 
 
 class ProjectAggregate(Aggregate):
-    """``gds.graph.project`` as an aggregating function. Without rows it makes nothing: null."""
+    """``gds.graph.project`` as an aggregate. For no rows it creates nothing and returns null."""
 
     def create_in(self, execution: Any) -> AggregateState:
         return _ProjectionState(execution)

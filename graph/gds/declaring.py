@@ -12,7 +12,7 @@ from rayft.graph.values.vector import Chunk
 __all__ = ["CATALOG", "DATABASE", "Rows", "procedure", "readable_size"]
 
 Rows = Iterable[Mapping[str, Any] | Chunk]
-# What a procedure changes.
+# The values of ``changes``: a procedure writes to the projection catalog or to the database.
 CATALOG, DATABASE = "catalog", "database"
 
 
@@ -25,7 +25,9 @@ def procedure(
     defaults: tuple[Any, ...] = (),
     changes: str = "",
 ) -> Procedure:
-    """Make a procedure of ``function(call, *arguments)``. The mappings give each name its kind.
+    """Declare a procedure that runs ``function(call, *arguments)``.
+
+    ``inputs`` and ``outputs`` map the names of its arguments and columns to their types.
 
     A null argument stands for its default.
     """

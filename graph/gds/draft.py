@@ -62,7 +62,10 @@ class ProjectionDraft:
         self.relationship_count += ProjectionPart(self._parts[TYPE + name]).header["count"]
 
     def store(self, name: str, configuration: Mapping[str, Any], *, stored_nodes: bool) -> None:
-        """Enter the projection into the catalog. ``stored_nodes``: its ids are the database's."""
+        """Add the projection to the catalog.
+
+        ``stored_nodes`` says whether its ids are those of database nodes, not arbitrary integers.
+        """
         context = self._execution.context
         header = {
             "configuration": shown(configuration),
@@ -92,7 +95,9 @@ def relationship_values(values: Vector, name: str, default: float) -> Array:
 
 
 def aggregated(given: Relationships, ways: Mapping[str, str], budget: Budget) -> Relationships:
-    """Merge parallel relationships. A property that ``ways`` does not reduce keeps its first value.
+    """Merge parallel relationships.
+
+    ``ways`` maps properties to aggregations such as SUM. Any other property keeps its first value.
 
     For COUNT, the values must be 1 or 0 already.
     """

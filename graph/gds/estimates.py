@@ -47,7 +47,10 @@ def estimate_projection(call: Call, nodes: Any, relationships: Any, given: Any) 
 def _projection(
     call: Call, nodes: Any, relationships: Any, given: Any
 ) -> tuple[tuple[int, int], dict[str, int]]:
-    """The counts of a projection, which may be given for a fictitious graph, and its sizes."""
+    """Return a projection's node and relationship counts, and the estimated bytes of each.
+
+    The configuration may supply the counts, in order to estimate a hypothetical graph.
+    """
     rest = dict(given) if isinstance(given, Mapping) else given
     named = {each.name: rest.pop(each.name, None) for each in _COUNTS if isinstance(rest, dict)}
     node_count, count = read_configuration("the estimate", _COUNTS, named).values()
@@ -74,7 +77,7 @@ def estimate_run(
     configuration: Configuration,
     passed: Mapping[str, Any],
 ) -> Rows:
-    """The row that estimates a run on a projection, or on one that a map describes."""
+    """Estimate an algorithm's memory. ``graph`` is a projection's name, or a map defining one."""
     sizes: dict[str, int] = {}
     widths: dict[str, int] = {}
     if isinstance(graph, Mapping):
@@ -89,7 +92,7 @@ def estimate_run(
         widths = {k: (*part.shape("values"), 1)[1] for k, part in projection.properties.items()}
     node_count, count = counts
 
-    def blank(*shape: int) -> Any:  # has a shape, and takes no memory
+    def blank(*shape: int) -> Any:  # a dummy array of this shape that takes no memory
         return np.broadcast_to(np.zeros(1), shape)
 
     named = configuration.get("nodeProperties")

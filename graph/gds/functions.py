@@ -125,7 +125,8 @@ def node_property(context: Context, name: str, node: Any, key: str, label: str) 
         values = projection.values(key)
         having = projection.members(projection.properties[key].header["labels"])
         having &= projection.members(projection.chosen("node label", projection.labels, (label,)))
-        context.cache[place] = stored, projection.ids, having, values  # stored keeps its id
+        # The entry keeps ``stored`` alive, so that the ``id(stored)`` in its key is not reused.
+        context.cache[place] = stored, projection.ids, having, values
     _, ids, having, values = context.cache[place]
     position = int(np.searchsorted(ids, _id(node)))
     if position == len(ids) or ids[position] != _id(node):

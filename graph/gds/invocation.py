@@ -25,7 +25,7 @@ WEIGHT = "relationshipWeightProperty"
 
 
 def job_options(entry: str, passed: Mapping[str, Any]) -> dict[str, Any]:
-    """The options of an entry of ``ALGORITHMS``: its defaults, and those passed and not null."""
+    """Return the default options of an algorithm, overridden by the non-null ``passed`` ones."""
     defaults = read_options(entry, ALGORITHMS[entry].options, {})
     return defaults | {key: value for key, value in passed.items() if value is not None}
 
@@ -55,7 +55,7 @@ class Invocation:
     streams: bool
 
     def graph(self, *, both_ways: bool = False, positive: bool = False) -> Graph:
-        """The selected relationships. With ``positive``, other weights count as 0.
+        """Return the selected subgraph. With ``positive``, negative and NaN weights become 0.
 
         The rows of one CALL share the result. Raises ``GraphError`` for a weight that is missing.
         """
@@ -86,7 +86,7 @@ class Invocation:
         return run_charged(self.runner, job, self.call.budget)
 
     def positions(self, name: str, given: Any) -> Array:
-        """The positions of the nodes, or ids, in an option. Raises ``GraphError``."""
+        """Map an option's nodes or ids to positions in the selection. Raises ``GraphError``."""
         values = given if isinstance(given, list | tuple) else [given]
         numbers = [each.id if type(each) is NodeRef else each for each in values]
         if not all(type(each) is int for each in numbers):
@@ -102,7 +102,7 @@ class Invocation:
         return places
 
     def numbers(self, name: str, missing: float) -> Array | None:
-        """The numbers of the node property that an option names, if it names one."""
+        """Read the numeric node property that the option ``name`` refers to; None if unset."""
         key = self.configuration.get(name)
         if key is None:
             return None

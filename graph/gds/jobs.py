@@ -12,7 +12,7 @@ from rayft.graph.gds.configuration import Configuration
 
 __all__ = ["RunningJob", "running"]
 
-# Gateways fetch the ids of all jobs with each SHOW TRANSACTIONS.
+# Job ids are cut to this length, because gateways fetch all of them for each SHOW TRANSACTIONS.
 _ID_CHARS_MAX = 256
 
 
@@ -38,7 +38,7 @@ class RunningJob:
 
 @contextmanager
 def running(execution: Execution, task: str, configuration: Configuration) -> Iterator[RunningJob]:
-    """Show a job while the block runs. A configuration without ``jobId`` is given one."""
+    """List a job in ``gds.listProgress`` while the block runs. Generate a missing ``jobId``."""
     budget = execution.budget
     if not configuration["jobId"]:
         configuration["jobId"] = f"{execution.context.random.getrandbits(128):032x}"

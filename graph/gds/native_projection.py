@@ -88,7 +88,10 @@ def native_configuration(nodes: Any, relationships: Any, given: Any) -> Configur
 
 
 def _entries(what: str, given: Any, options: Sequence[Option]) -> Entries:
-    """Expand a name, a list or a map. The first option is the name that the database has."""
+    """Normalise a name, a list or a map to a map from projected names to their settings.
+
+    ``options[0]`` is the setting that holds the label, type or property name in the database.
+    """
     source = options[0].name
     if isinstance(given, str):
         given = {ALL if given == "*" else given: given}
@@ -217,7 +220,8 @@ def _read_type(
         held.clear()
         found = Relationships(sources, targets, dict(zip(ways, columns, strict=True)), undirected)
         found = aggregated(found, ways, budget)
-        budget.release((8 + 8 * len(ways)) * len(sources))  # the caller charges for the rest
+        # Release the unmerged relationships. The caller charges for the merged ones.
+        budget.release((8 + 8 * len(ways)) * len(sources))
         yield found
 
 
@@ -229,7 +233,10 @@ def _refuse_left_out(number: int) -> None:
 
 
 def _aggregations(entry: Configuration) -> dict[str, str]:
-    """How each property of a type is aggregated. Raises ``GraphError`` if they contradict."""
+    """Map each property of a relationship type to its aggregation.
+
+    Raises ``GraphError`` if the aggregations cannot be combined.
+    """
     ways = {
         name: entry["aggregation"] if each["aggregation"] == "DEFAULT" else each["aggregation"]
         for name, each in entry["properties"].items()

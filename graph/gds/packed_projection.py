@@ -54,13 +54,14 @@ _GRAPH, _LABEL, PROPERTY, TYPE = "graph", "label:", "property:", "type:"
 
 @dataclass(slots=True)
 class Relationships:
-    """The relationships of one type, between positions."""
+    """The relationships of one type. Their ends are node positions in the projection, not ids."""
 
     sources: Array
     targets: Array
     properties: dict[str, Array] = field(default_factory=dict)
     undirected: bool = False
-    aggregated: bool = False  # there are no parallel ones, so an undirected loop counts once
+    # Whether parallel relationships were merged. If so, an undirected self-loop counts only once.
+    aggregated: bool = False
 
     @property
     def count(self) -> int:
@@ -96,14 +97,14 @@ def nodes_part(ids: Array, header: Mapping[str, Any], budget: Budget) -> dict[st
 
 
 def label_part(label: str, members: Array, budget: Budget) -> dict[str, bytes]:
-    """The part of a label; ``members`` is a mask of all nodes."""
+    """Encode the part that records a label's nodes. ``members`` is a mask over all nodes."""
     return {_LABEL + label: pack({}, {"members": np.packbits(members)}, budget)}
 
 
 def property_part(
     name: str, labels: Sequence[str], values: node_values.Values, state: str, budget: Budget
 ) -> dict[str, bytes]:
-    """The part of a node property; ``values`` are those of the nodes with one of ``labels``."""
+    """Encode the part for a node property, with the ``values`` of the nodes in ``labels``."""
     if isinstance(values, node_values.Lists):
         arrays = {"values": values.items if len(values.items) else np.empty(0)}
         arrays["lengths"] = values.lengths
@@ -150,7 +151,7 @@ def type_part(
 
 
 class PackedProjection:
-    """A projection of the catalog, for one statement. What it unpacks is charged to the budget."""
+    """Reads a stored projection for one statement, and charges unpacked arrays to its budget."""
 
     def __init__(self, stored: StoredProjection, budget: Budget) -> None:
         self.stored = stored
@@ -183,7 +184,7 @@ class PackedProjection:
 
     def members(self, labels: Sequence[str]) -> Array:
         """A mask of the nodes that have one of some labels."""
-        if len(labels) == len(self.labels):  # each node has a label
+        if len(labels) == len(self.labels):  # all labels together cover every node
             return np.ones(self.node_count, dtype=np.bool_)
         found = np.zeros(self.node_count, dtype=np.bool_)
         for label in labels:
@@ -273,7 +274,7 @@ class ProjectionSubset:
         return Graph(self.ids, np.empty(0, np.int32), np.empty(0, np.int32))
 
     def pages(self, weight: str | None, *, both_ways: bool) -> Iterator[Graph]:
-        """The relationships of ``graph`` in the same order, a page at a time."""
+        """Yield the same relationships as ``graph()``, in the same order, a page at a time."""
         places = None if self._whole else np.cumsum(self.members, dtype=np.int32) - 1
         for name in self.types:
             header = self.projection.types[name].header
@@ -291,9 +292,10 @@ class ProjectionSubset:
                     yield Graph(self.ids, near[kept], far[kept], None, weights)
 
     def graph(self, weight: str | None, *, both_ways: bool) -> Graph:
-        """The arrays that algorithms take.
+        """Unpack the selected subgraph into the arrays that algorithms take.
 
-        If the selection is ``undirected``, each relationship is there once, unless ``both_ways``.
+        If all selected types are undirected, each relationship appears once, or in both directions
+        with ``both_ways``.
         """
         found = [Relationships(np.empty(0, np.int32), np.empty(0, np.int32), {})]
         for name in self.types:

@@ -5,8 +5,8 @@
     u32 length, JSON [header, [[name, dtype, shape, stored bytes], ...]], the stored arrays
 
 An array is stored as the first bytes of all its numbers, then the second bytes, and so on, because
-Zstandard then finds the high bytes, which are mostly equal. NumPy and Zstandard release the
-interpreter's lock for all of this.
+the high bytes are mostly equal and compress well together. Each of these runs is a *byte plane*.
+NumPy and Zstandard release the interpreter's lock for all of this.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ Array = npt.NDArray[Any]
 
 _LENGTH = struct.Struct("<I")
 _LEVEL = 1
-# Smaller pieces compress badly.
+# Values are buffered up to this count before compression, since smaller pieces compress badly.
 _PIECE_ROWS_MIN = 16_384
 
 
@@ -55,7 +55,7 @@ class GrowingArray:
             self._budget.charge(len(held[-1]))
 
     def stored(self) -> Iterator[bytes]:
-        """Yield the bytes of one frame with all byte planes. This consumes the array."""
+        """Yield the array as one Zstandard frame, byte plane by byte plane. This consumes it."""
         if len(self._waiting):
             self._compress()
         size = self.shape[0] * self.dtype.itemsize
@@ -116,7 +116,10 @@ class ProjectionPart:
         return tuple(self._arrays[name][1])
 
     def pages(self, name: str, rows: int) -> Iterator[Array]:
-        """Unpack an array of one dimension, ``rows`` numbers at a time. Each plane has a reader."""
+        """Unpack a one-dimensional array, ``rows`` numbers at a time.
+
+        The n-th bytes of all numbers are stored together, so each n has its own stream reader.
+        """
         dtype, (count,), stored = self._arrays[name]
         readers = [
             zstandard.ZstdDecompressor().stream_reader(stored) for _ in range(dtype.itemsize)

@@ -43,7 +43,7 @@ __all__ = [
 
 MUTATED = "TRANSIENT"
 _ALL_MODES = ("stream", "stats", "mutate", "write")
-_STEP_BYTES = 300  # of a virtual relationship in a path
+_STEP_BYTES = 300  # the estimated memory of one virtual relationship in a path
 
 
 def chunks_of(call: Call, columns: Mapping[str, Array]) -> Iterator[Chunk]:
@@ -77,7 +77,7 @@ class AlgorithmResult:
 
     @staticmethod
     def options(mode: str) -> tuple[Option, ...]:
-        """The options of the mode write or mutate. Those that are strings must be given."""
+        """The extra options of write or mutate mode. Those of type string are required."""
         return (option(f"{mode}RelationshipType", "string"),)
 
     @staticmethod
@@ -89,14 +89,14 @@ class AlgorithmResult:
         return chunks_of(call, self.columns)
 
     def write(self, call: Call, configuration: Configuration) -> int:
-        """Write the result to the database, and return the number for ``WRITTEN``."""
+        """Write the result to the database, and return the number of items written."""
         found = self._relationships("write", configuration)
         return write_relationships(call, configuration["writeRelationshipType"], *found)
 
     def mutate(
         self, selection: ProjectionSubset, configuration: Configuration
     ) -> tuple[int, dict[str, bytes]]:
-        """Return the number for ``WRITTEN``, and the parts to add to the projection."""
+        """Return the number of items added, and the encoded parts to add to the projection."""
         projection = selection.projection
         *ends, properties = self._relationships("mutate", configuration)
         sources, targets = (np.searchsorted(projection.ids, each) for each in ends)

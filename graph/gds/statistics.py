@@ -22,7 +22,7 @@ _LOWER = {"p1": 0.01, "p5": 0.05, "p10": 0.1, "p25": 0.25}
 
 
 def _distribution(values: Array, fractions: Mapping[str, float]) -> dict[str, Any]:
-    """The least, the greatest, the mean and nearest-rank percentiles; zeros for no values."""
+    """Compute the minimum, maximum, mean and nearest-rank percentiles; zeros for empty input."""
     ordered = np.sort(values) if len(values) else np.zeros(1, dtype=values.dtype)
     ranks = {name: int(np.ceil(part * len(ordered))) - 1 for name, part in fractions.items()}
     places = {"min": 0, "max": -1, **ranks}

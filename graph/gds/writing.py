@@ -72,7 +72,7 @@ def write_relationships(
 
 
 def is_blind(write_set: WriteSet) -> bool:
-    """Whether a write set has the result of an algorithm as a property of nodes."""
+    """Whether a write set has blind writes: node properties that hold an algorithm's result."""
     return any(type(step) is SetNodeProperty and step.blind for step in write_set.steps)
 
 

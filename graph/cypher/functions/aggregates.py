@@ -111,7 +111,8 @@ class CountAggregate(Aggregate):
         return len(values)
 
 
-# A batch of dates or times with their group numbers, and the maximum number of batches kept.
+# ``_Cells`` is a batch of packed temporal values with their group numbers. ``min`` and ``max``
+# buffer at most ``_PIECES_MAX`` batches before they reduce them.
 _Cells = tuple[IntArray, TemporalVector]
 _PIECES_MAX = 256
 
@@ -129,7 +130,7 @@ class ExtremeAggregate(Aggregate):
             self.kind: Kind | None = None
             self.best: npt.NDArray[Any] = np.zeros(0)
             self.seen: npt.NDArray[np.bool_] = np.zeros(0, dtype=np.bool_)
-            self.cells: list[_Cells] = []  # candidates, while ``kind`` is None
+            self.cells: list[_Cells] = []  # buffered temporal values, while ``kind`` is None
             self.values: list[Any] = []
             self.keys: list[Any] = []
 
@@ -171,7 +172,11 @@ class ExtremeAggregate(Aggregate):
     def _keep_cells(
         self, state: ExtremeState, groups: IntArray, group_count: int, vector: Vector
     ) -> bool:
-        """Keep dates or times as cells while all values have one type. A few may be objects."""
+        """Buffer dates or times in packed form, and return whether that was possible.
+
+        All values must have one temporal type. Once the buffer is in use, values that arrive as
+        Python objects are packed, too.
+        """
         kept = state.cells
         cells = pack(boxed(vector)) if kept and not isinstance(vector, TemporalVector) else vector
         if not isinstance(cells, TemporalVector) or not is_ordinary(cells):
@@ -184,12 +189,13 @@ class ExtremeAggregate(Aggregate):
         return True
 
     def _best_cells(self, pieces: list[_Cells]) -> _Cells:
-        """The distinct groups of some pieces, and the best value of each."""
+        """Reduce batches of temporal values to their distinct groups and each one's extreme."""
         groups = np.concatenate([some for some, _ in pieces])
         cells = cast(TemporalVector, Vector.concat([some for _, some in pieces]))
         rows = np.arange(len(groups))
         owners = distinct_codes(groups)[1]
-        for key in [*order_keys(cells), ~rows if self.greatest else rows]:  # the first of equals
+        # The row number is the last key, so the first of equal values wins.
+        for key in [*order_keys(cells), ~rows if self.greatest else rows]:
             keys = ~key.take(rows) if self.greatest else key.take(rows)
             least = np.full(owners.max() + 1, np.iinfo(np.int64).max)
             np.minimum.at(least, owners, keys)
@@ -198,7 +204,10 @@ class ExtremeAggregate(Aggregate):
         return groups.take(rows), cells.take(rows)
 
     def _best_tuples(self, groups: IntArray, vector: TupleVector) -> tuple[IntArray, Vector]:
-        """The rows whose list may be the best of its group, if the lists begin with numbers."""
+        """Keep only the rows whose list has the extreme first element of its group.
+
+        All rows are kept unless every list begins with a number.
+        """
         first = vector.field(0)
         if not first.typed or first.null_mask().any() or np.isnan(first.data).any():
             return groups, vector
@@ -226,7 +235,8 @@ class ExtremeAggregate(Aggregate):
             start: Any = limits.min if self.greatest else limits.max
             best: Any = np.maximum if self.greatest else np.minimum
         else:
-            # maximum keeps NaN, the greatest number; fmin lets any other number win over it.
+            # NaN is Cypher's greatest number. So max uses ``maximum``, which propagates NaN, and
+            # min uses ``fmin``, which prefers any other number.
             start = -np.inf if self.greatest else np.nan
             best = np.maximum if self.greatest else np.fmin
         if len(state.best) < group_count:
@@ -239,7 +249,7 @@ class ExtremeAggregate(Aggregate):
             state.best[0] = best(state.best[0], best.reduce(data))
         else:
             state.seen[groups] = True
-            with np.errstate(invalid="ignore"):  # NaN is a value here
+            with np.errstate(invalid="ignore"):  # NaN is a valid input
                 best.at(state.best, groups, data)
 
     def _loosen(self, state: ExtremeState) -> None:
@@ -386,7 +396,7 @@ def definition_of(name: str) -> AggregateDefinition:
 
 
 def make_aggregate(name: str, distinct: bool = False) -> Aggregate:
-    """The aggregate of this name, in any case; ``count(*)`` counts rows.
+    """Create an aggregate by its case-insensitive name. ``count(*)`` counts rows.
 
     Raises:
         CypherSemanticError: there is no such aggregate.

@@ -35,7 +35,7 @@ _SMALL_PIECES = 64
 
 
 class ListsState(AggregateState):
-    """The values of each group, in the order they came."""
+    """Holds the values of each group in their order of arrival."""
 
     __slots__ = ("_joined", "count", "fractions", "pieces")
 
@@ -58,7 +58,7 @@ class ListsState(AggregateState):
             self._joined = len(self.pieces)
 
     def lists(self, group_count: int) -> Vector:
-        """The list of each group. The state gives up its values."""
+        """Return one list per group. This moves the values out of the state."""
         pieces, self.pieces = self.pieces, []
         lists = lists_by_group(
             pieces, group_count, None if self.budget is None else self.budget.check
@@ -177,7 +177,7 @@ class PercentileAggregate(Aggregate):
 
 
 def _ascending(state: ListsState, group_count: int) -> Iterator[Sequence[Any]]:
-    """Each group's numbers in Cypher's order. NumPy sorts those of one type, with NaN last, too."""
+    """Sort each group's numbers. NumPy sorts typed ones, and puts NaN last as Cypher does."""
     lists = state.lists(group_count)
     if isinstance(lists, ListVector) and (numbers := cast(FlatLists, lists.table).elements).typed:
         ends = pairwise([0, *lists.sizes.cumsum().tolist()])

@@ -1,8 +1,8 @@
 """The numeric aggregates: sum, avg, stDev and stDevP.
 
 Sums of integers are exact: 64-bit accumulators while an upper bound of all partial sums says that
-they cannot overflow, Python integers from then on. ``sum`` adds floats in row order, and ``avg``
-with twice their digits. Durations sum part by part. The deviation combines per-chunk means and
+they cannot overflow, Python integers from then on. ``sum`` adds floats in row order, and ``avg`` in
+double-double precision. Durations sum part by part. The deviation combines per-chunk means and
 squares (Chan, Golub, LeVeque 1979), which stays accurate where the sum of squares would not.
 
 A plan may give ``sum`` and ``avg`` a second argument, which says how many rows each row stands for.
@@ -54,7 +54,7 @@ FloatArray = npt.NDArray[np.float64]
 # Partial sums below this bound, as estimated by floats, cannot overflow 64 bits.
 SAFE_SUM = 2.0**62
 _ROUGH_SUM_MAX = 2.0**40
-# Floats hold all integers below this.
+# Every integer below this bound is exactly representable as a float.
 _EXACT_FLOAT = 2**53
 
 
@@ -83,10 +83,11 @@ class SumState(AggregateState):
         self.integers: IntArray = np.zeros(0, dtype=np.int64)
         self.floats: FloatArray = np.zeros(0)
         self.errors: FloatArray | None = np.zeros(0) if precise else None
-        # Python integers, by group, once ``bound`` no longer rules out an overflow.
+        # Each group's arbitrary-precision sum, used once ``bound`` allows a 64-bit overflow.
         self.exact: dict[int, int] = {}
         self.bound = 0.0
-        # Months, days and nanoseconds by group: a sum may be out of range where the average is not.
+        # Each group's sum of durations as (months, days, nanoseconds). These are plain integers,
+        # because a sum may exceed the range of a Duration even if the average does not.
         self.durations: dict[int, tuple[int, int, int]] = {}
         self.duration_counts: Counter[int] = Counter()
 
@@ -171,7 +172,8 @@ class SumState(AggregateState):
         """Add NaN, the infinities and huge floats. Returns the data with zeros in their place."""
         ordinary, finite = np.abs(data) < double_double.MAGNITUDE_MAX, np.isfinite(data)
         np.add.at(self.floats, groups[~finite], data[~finite])
-        for row in np.flatnonzero(finite & ~ordinary).tolist():  # these are whole numbers
+        # Floats this large are whole numbers, so they can be added exactly as integers.
+        for row in np.flatnonzero(finite & ~ordinary).tolist():
             group, weight = int(groups[row]), 1 if weights is None else int(weights[row])
             self.exact[group] = self.exact.get(group, 0) + int(data[row]) * weight
         return np.where(ordinary, data, 0.0)
@@ -195,7 +197,7 @@ class SumState(AggregateState):
             self._add_floats(groups[float_rows], group_count, floats)
 
     def total(self, group: int, name: str) -> Any:
-        """The sum of one group, that of durations as in ``durations``; 0 if it has no values."""
+        """Return one group's sum, or 0 if empty. Durations give (months, days, nanoseconds)."""
         count = int(self.counts[group]) if group < len(self.counts) else 0
         duration = self.durations.get(group)
         integer = int(self.integers[group]) if group < len(self.integers) else 0
@@ -218,7 +220,7 @@ class SumState(AggregateState):
 
 
 def _magnitude(data: IntArray) -> float:
-    """An upper bound on the sum of the absolute values, which is close if it is large."""
+    """An upper bound on the sum of the absolute values. A large bound is computed tightly."""
     rough = float(max(int(data.max()), -int(data.min()))) * len(data)
     return rough if rough < _ROUGH_SUM_MAX else float(np.abs(data.astype(np.float64)).sum())
 
@@ -257,7 +259,8 @@ class SumAggregate(Aggregate):
         if types <= {int}:
             return _sum(sum(values))
         if types == {float}:
-            return reduce(add, values, 0.0)  # from Python 3.12 on, sum() rounds in another way
+            # not sum(), which rounds differently from Python 3.12 on
+            return reduce(add, values, 0.0)
         return super().of_values(values)
 
 
@@ -269,9 +272,9 @@ def _sum(total: Any) -> Any:
 
 
 class PartialSumAggregate(SumAggregate):
-    """The sum within one part of a read, which plans use: null for no values.
+    """The internal aggregate for one worker's partial sum in a parallel read; null if empty.
 
-    It raises ``CypherArgumentError`` where a sum of such sums could differ from the sum of all.
+    Raises ``CypherArgumentError`` if adding the partial sums could differ from a single sum.
     """
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
@@ -284,7 +287,7 @@ class PartialSumAggregate(SumAggregate):
 
 
 class PathCountAggregate(SumAggregate):
-    """``count`` over rows that each have a number of paths. Unlike a sum, it is never a Float."""
+    """Adds up the path counts of rows. On overflow it fails, whereas ``sum`` gives a Float."""
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         counts = super().finish(state, group_count)
@@ -345,7 +348,10 @@ class AverageAggregate(SumAggregate):
 
 
 def _means(state: SumState, integers: IntArray, counts: FloatArray) -> FloatArray:
-    """The averages of groups with floats, and with sums of ``integers`` that floats can hold."""
+    """Compute each group's average from its float sum, rounding error and integer sum.
+
+    The sums in ``integers`` must be exactly representable as floats.
+    """
     assert state.errors is not None
     size = len(counts)
     sums, errors = grown(state.floats, size)[:size], grown(state.errors, size)[:size]
@@ -357,7 +363,7 @@ def _means(state: SumState, integers: IntArray, counts: FloatArray) -> FloatArra
 
 
 class AverageOfSumsAggregate(AverageAggregate):
-    """The average of values that come as sums, each with the number of its values. Plans use it."""
+    """The internal aggregate that merges partial results (sum, count) into an average."""
 
     def update(
         self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
@@ -375,9 +381,9 @@ class AverageOfSumsAggregate(AverageAggregate):
 
 
 class AverageOfMeansAggregate(AverageOfSumsAggregate):
-    """Like its base, with each sum's average as a third argument.
+    """Merges partial results (sum, count, mean) into an average.
 
-    That takes the place of a sum of floats, which has lost digits and may have overflowed.
+    For floats it uses the mean instead of the sum, which has lost digits and may have overflowed.
     """
 
     def update(

@@ -43,7 +43,7 @@ class Aggregate:
         raise NotImplementedError
 
     def create_in(self, execution: Any) -> AggregateState:
-        """Create the state for a run of operators, for aggregates that need more than a budget."""
+        """Create the state. An aggregate overrides this if it needs more than the budget."""
         return self.create(execution.budget)
 
     def update(
@@ -62,7 +62,7 @@ class Aggregate:
         raise NotImplementedError
 
     def of_values(self, values: list[Any]) -> Any:
-        """The aggregate of one argument over one group, none of whose ``values`` is null.
+        """Aggregate a single group, given as a list of non-null values.
 
         A subclass overrides this only to spare the common cases the fixed cost of NumPy.
         """

@@ -56,15 +56,16 @@ class Function:
     nulls: bool = False
     # The first argument of the implementation is the Context.
     needs_context: bool = False
-    # Two calls may give different results, so it is never folded into a constant.
+    # Two calls may give different results, so a call is never folded into a constant.
     volatile: bool = False
     vector: VectorImplementation | None = None
-    # What it reads of the entities that it is given: any ``key``, ``label`` or relationship
-    # ``type``. With ``graph`` it may look at anything.
+    # What the function may read of its entity arguments: any property (``key``), any ``label``, or
+    # relationships of any ``type``. With ``graph`` it may read the whole graph.
     reads: Reads | None = None
-    # Its result depends on how often it was called before.
+    # The result depends on how often the function was called before, as for ``counter``.
     has_state: bool = False
-    # Its purpose is to fail for some rows, so it must see exactly the rows that it is written for.
+    # The function exists to raise errors, as ``assert`` does. So the planner must evaluate it on
+    # exactly the rows that reach it in the query as written.
     asserts: bool = False
     # Set only for a user's function. A built-in function is described by its family.
     description: Description | None = None

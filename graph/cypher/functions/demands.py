@@ -15,7 +15,7 @@ from rayft.graph.values.sizes import check_size
 
 __all__ = ["ELEMENT_BYTES", "Demand", "admit", "demand_of", "demands", "prints", "walks"]
 
-# Takes a function's arguments, and gives the bytes that the call needs at least.
+# A memory estimator: maps a function's arguments to the minimum bytes that the call needs.
 Demand = Callable[..., int]
 _Implementation = TypeVar("_Implementation", bound=Callable[..., Any])
 
@@ -23,7 +23,7 @@ ELEMENT_BYTES = 8
 
 
 def demands(demand: Demand) -> Callable[[_Implementation], _Implementation]:
-    """Declare an implementation's demand, below the decorator that registers it."""
+    """Attach a memory estimator to a function. Put this below the registering decorator."""
 
     def note(implementation: _Implementation) -> _Implementation:
         vars(implementation)["demand"] = demand
@@ -46,6 +46,7 @@ def admit(demand: Demand, arguments: Sequence[Any], context: Context) -> None:
         context.budget.expect(size_bytes)
 
 
-# The demands of functions that compare or hash nested values, and of those that serialize them.
+# Memory estimators, as decorators: ``walks`` is for functions that compare or hash nested values,
+# and ``prints`` for those that serialize them.
 walks = demands(lambda *values: ELEMENT_BYTES * sum(map(check_size, values)))
 prints = demands(lambda *values: ELEMENT_BYTES * sum([check_size(v, texts=True) for v in values]))

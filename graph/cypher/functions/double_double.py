@@ -16,7 +16,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["MAGNITUDE_MAX", "add_to_groups", "quotient", "two_product", "two_sum"]
 
 FloatArray = npt.NDArray[np.float64]
-# No step overflows with up to 2**63 values below this.
+# Up to 2**63 values of a smaller magnitude can be summed without any intermediate overflow.
 MAGNITUDE_MAX = 2.0**900
 
 
@@ -28,7 +28,7 @@ def add_to_groups(sums: FloatArray, errors: FloatArray, groups: IntArray, data: 
     """
     touched: IntArray | slice = slice(None)
     count = len(sums)
-    if count > 2 * len(data):  # number the groups anew, so that the others cost nothing
+    if count > 2 * len(data):  # renumber densely, so that groups without data cost nothing
         numbers, rows = np.empty(count, np.int64), np.arange(len(data))
         numbers[groups] = rows
         touched = groups[numbers[groups] == rows]

@@ -144,7 +144,7 @@ def _coded(names: Sequence[str]) -> Vector:
 
 @FAMILY.add("labels", 1, needs_context=True, vector=_labels, reads="label")
 def labels(context: Context, value: Any) -> list[str]:
-    if isinstance(value, Node):  # a virtual one
+    if isinstance(value, Node):  # a virtual node
         return list(value.labels)
     if not isinstance(value, NodeRef):
         raise wrong_type("labels", "a Node", value)
@@ -175,7 +175,7 @@ def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector
 
 @FAMILY.add("type", 1, needs_context=True, vector=_types)
 def relationship_type(context: Context, value: Any) -> str | None:
-    if isinstance(value, Relationship):  # a virtual one
+    if isinstance(value, Relationship):  # a virtual relationship
         return value.type
     if not isinstance(value, RelationshipRef):
         raise wrong_type("type", "a Relationship", value)
@@ -287,7 +287,8 @@ def _ends(context: Context, ids: IntArray, end: int) -> IntArray:
 def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node:
     if isinstance(value, DeletedRelationship) and (gone := value.ends[end]) is not None:
         return gone
-    if isinstance(value, Relationship) and min(value.start, value.end) >= 0:  # a virtual one
+    # A virtual relationship between stored nodes carries the ids of its ends.
+    if isinstance(value, Relationship) and min(value.start, value.end) >= 0:
         return NodeRef((value.start, value.end)[end])
     if not isinstance(value, RelationshipRef):
         raise wrong_type(name, "a Relationship", value)

@@ -43,7 +43,10 @@ def interpolate(*parts: Any) -> str:
 
 @FAMILY.add("@names", 1)
 def names_among(values: list[Any]) -> list[str]:
-    """The possible names of types among values and lists. The planner writes this call."""
+    """Extract the non-empty strings from values and lists, as candidate relationship types.
+
+    Only the planner generates calls of this function.
+    """
     return [name for value in values for name in as_list(value) if type(name) is str and name]
 
 
@@ -55,7 +58,7 @@ def _path_counts(context: Context, arguments: Sequence[Vector], length: int) -> 
 
 @FAMILY.add("@path_count", 1, nulls=True, vector=_path_counts)
 def path_count(count: int | None) -> int:
-    """The number of rows that a row of a ``PathSummary`` stands for. The planner writes this call.
+    """Return the multiplicity of a ``PathSummary`` row. Only the planner generates this call.
 
     The count is null where an OPTIONAL MATCH has found nothing, and negative if it has overflowed.
     """
@@ -109,7 +112,10 @@ def subgraph(rows: Any) -> dict[str, Any]:
 
 @FAMILY.add("@chronological", 3)
 def chronological(a: Any, b: Any, relation: str) -> bool | None:
-    """``a IS BEFORE b`` and its like: moments of one type, by the instant or as written."""
+    """Implement IS BEFORE, IS AFTER, IS SAME INSTANT and IS SAME REPRESENTATION.
+
+    Only temporal values of the same type are comparable.
+    """
     ordered = relation in ("BEFORE", "AFTER")
     rank = rank_of(a)
     if rank != rank_of(b) or not ZONED_DATETIME <= rank <= LOCAL_TIME:

@@ -98,7 +98,8 @@ def splits(context: Context, arguments: Sequence[Vector], length: int) -> Vector
     if (total := int(sizes.sum())) > COPIED_ELEMENTS_MAX:
         return None
     context.budget.expect(_PART_BYTES * total)
-    # A longer delimiter could be found across the end of a text.
+    # A one-character delimiter allows joining all strings and splitting once. A longer one could
+    # then match across the boundary between two strings.
     if len(mark) == 1:
         parts = coded_texts(mark.join(texts).split(mark))
     else:

@@ -196,5 +196,5 @@ def uniform_sample(context: Context, value: Any, size: Any) -> list[Any] | None:
 def _check_length(context: Context, count: int) -> None:
     if count > LIST_ELEMENTS_MAX:
         raise too_large(f"A list may hold at most {LIST_ELEMENTS_MAX} elements.")
-    if count > LARGE_VALUE:  # the list is charged once it is built
+    if count > LARGE_VALUE:  # reserve ahead, since the list is charged only once it is built
         context.budget.lend(count * (_BYTES_PER_ELEMENT - 8))

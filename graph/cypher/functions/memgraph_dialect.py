@@ -39,7 +39,8 @@ def round_number(value: Any) -> float:
     if not math.isfinite(number):
         return number
     lower = math.floor(abs(number))
-    return math.copysign(lower + (abs(number) - lower >= 0.5), number) + 0.0  # not -0.0
+    # Adding 0.0 turns -0.0 into 0.0.
+    return math.copysign(lower + (abs(number) - lower >= 0.5), number) + 0.0
 
 
 @FAMILY.add("@memgraph_valuetype", 1, nulls=True)
@@ -50,7 +51,7 @@ def value_type(value: Any) -> str:
 
 @FAMILY.add("@memgraph_toboolean", 1)
 def to_boolean(value: Any) -> bool | None:
-    """As ``toBoolean``, which also takes ``'t'`` and ``'f'``."""
+    """Like ``toBoolean``, but this variant also accepts ``'t'`` and ``'f'``."""
     letter = _LETTERS.get(value.strip().lower()) if isinstance(value, str) else None
     return scalar.to_boolean(value) if letter is None else letter
 
@@ -63,7 +64,7 @@ FAMILY.add("@memgraph_tobooleanlist", 1)(scalar.list_of("toBooleanList", to_bool
 def balanced_duration(value: Any) -> Duration:
     """A duration is a single amount of time in Memgraph, so 26 hours are a day and 2 hours."""
     given = duration(value)
-    if given.months:  # which Memgraph does not have
+    if given.months:  # Memgraph's durations have no months
         return given
     nanos = scalar.nanos_of(given)
     days = abs(nanos) // NANOS_PER_DAY * (-1 if nanos < 0 else 1)
@@ -72,7 +73,7 @@ def balanced_duration(value: Any) -> Duration:
 
 @FAMILY.add("@memgraph_span", 1)
 def span(value: Any) -> list[int] | None:
-    """A duration's sort key: its days and the rest. Null if it has months, or is no duration."""
+    """Return a duration's sort key: [days, nanoseconds]. Null for months or other types."""
     if not isinstance(value, Duration) or value.months:
         return None
     return list(divmod(scalar.nanos_of(value), NANOS_PER_DAY))
@@ -80,7 +81,7 @@ def span(value: Any) -> list[int] | None:
 
 @FAMILY.add("@memgraph_fields", 1)
 def fields(value: Any) -> Any:
-    """The subject for ``value.microsecond``, which counts within the millisecond for a time."""
+    """Wrap a time so that ``.microsecond`` counts within the millisecond, as in Memgraph."""
     if isinstance(value, Time | DateTime):
         return {"microsecond": value.nanosecond // 1_000 % 1_000}
     return value

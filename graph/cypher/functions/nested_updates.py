@@ -29,7 +29,7 @@ FAMILY = Family()
 
 @FAMILY.add("@owner", 2, needs_context=True)
 def owner_on(context: Context, base: Any, path: list[Any]) -> Any:
-    """The first node or relationship on a path. Without one, the value at its end."""
+    """Follow the keys in ``path`` up to the first node or relationship, or to the last value."""
     return _until_entity(context, base, path)[0]
 
 
@@ -37,7 +37,7 @@ def owner_on(context: Context, base: Any, path: list[Any]) -> Any:
 def changed_properties(
     context: Context, base: Any, path: list[Any], changes: Any, must_exist: bool
 ) -> Mapping[str, Any]:
-    """The properties that a path's owner gets when the map at its end takes ``changes``.
+    """Apply ``changes`` to the nested map at ``path``, and return the properties to set.
 
     A change to null removes its key. Missing maps are created, unless ``must_exist``.
     """
@@ -64,7 +64,7 @@ def changed_properties(
 
 
 def _until_entity(context: Context, value: Any, path: list[Any]) -> tuple[Any, list[Any]]:
-    """Follow a path up to its first entity, and return that with the rest of the path."""
+    """Follow the keys in ``path`` up to the first entity. Return it and the remaining keys."""
     for place, key in enumerate(path):
         if type(value) is NodeRef or type(value) is RelationshipRef:
             return value, path[place:]
@@ -73,7 +73,10 @@ def _until_entity(context: Context, value: Any, path: list[Any]) -> tuple[Any, l
 
 
 def _stored(context: Context, owner: NodeRef | RelationshipRef, keys: list[Any]) -> Any:
-    """Read the property that is changed. A hidden one would read as null, and be overwritten."""
+    """Read the property whose nested value is being changed.
+
+    Refuses a property that the user may not read, since it would look null and be overwritten.
+    """
     key = _key(keys[0])
     value = property_of(owner, key, context)
     root = context.root.base if isinstance(context.root, Overlay) else context.root

@@ -183,7 +183,7 @@ _MODES = {
     "HALF_DOWN": decimal.ROUND_HALF_DOWN,
     "HALF_EVEN": decimal.ROUND_HALF_EVEN,
 }
-PRECISION_MAX = 400  # beyond it no digit of a double is left to round
+PRECISION_MAX = 400  # a double has no digits beyond this many decimal places
 _DIGITS_KEPT = 15  # the decimal digits that survive a round trip through a float
 
 
@@ -207,7 +207,8 @@ def _round_vector(context: Context, arguments: Sequence[Vector], length: int) ->
 def _rounded_to(scale: float, numbers: FloatArray) -> Any:
     """Round a column to a precision, as if each number were its shortest decimal form.
 
-    That form reaches a tie exactly if the number reaches the float nearest to the tie.
+    For example, 2.675 rounds up to 2.68, although the float is slightly less than 2.675. To get
+    this result, each number is compared with the float nearest to the halfway point.
     """
     lower = np.floor(np.abs(numbers) * scale)
     whole = lower + (np.abs(numbers) >= (lower + 0.5) / scale)
@@ -233,7 +234,7 @@ def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
         settings.prec = 2 * PRECISION_MAX
         unit = decimal.Decimal(1).scaleb(-min(digits, PRECISION_MAX))
         rounded = decimal.Decimal(repr(number)).quantize(unit, rounding=_MODES[name])
-        return float(rounded) + 0.0  # not -0.0
+        return float(rounded) + 0.0  # adding 0.0 turns -0.0 into 0.0
 
 
 @FAMILY.add("isNaN", 1, vector=_exact(np.isnan, Kind.BOOL))
@@ -314,7 +315,7 @@ def _hyperbolic_cosine(number: float) -> float:
     try:
         return math.cosh(number)
     except OverflowError:
-        return math.inf  # on either side
+        return math.inf  # cosh is positive for either sign of the argument
 
 
 _UNARY: dict[str, Callable[[float], float]] = {

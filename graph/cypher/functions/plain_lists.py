@@ -34,10 +34,11 @@ _ELEMENT_BYTES = 16
 
 @dataclass(frozen=True, slots=True)
 class PlainLists:
-    """The vector form of a function whose ``operation`` takes lists with elements of some kinds.
+    """Vectorizes a list function by applying ``operation`` to plain Python lists.
 
-    ``selects``: the result is a list of some of those elements. ``seeks``: the last argument is a
-    single value, which the operation gets as a list.
+    It applies only if the elements have one of ``kinds``. Set ``selects`` if the result is a list
+    of input elements. Set ``seeks`` if the last argument is a single value, which ``operation``
+    then receives as a one-element list.
     """
 
     operation: Callable[..., Any]

@@ -51,7 +51,7 @@ _MODULES = (
     uuids,
     vectors,
 )
-# Only the parser and the planner name these.
+# Internal functions, whose calls only the parser and the planner generate.
 _HIDDEN = hidden.FAMILY, memgraph_dialect.FAMILY, nested_updates.FAMILY
 # The parser reads special forms, so they belong to no family.
 _FORMS = {
@@ -114,7 +114,7 @@ def find_function(name: str) -> Function | None:
 
 
 def is_known(name: str) -> bool:
-    """Whether a name is among the ``known_names``, or is Memgraph's meaning of one."""
+    """Whether a name is in ``known_names``, or is the internal name of a Memgraph variant."""
     return name in known_names(libraries="." in name) or name in memgraph_dialect.FAMILY.functions
 
 

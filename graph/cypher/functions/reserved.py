@@ -1,7 +1,7 @@
 """The names that a user's function cannot have: those that were built in at the first release.
 
-The list never grows. A program that registers a function goes on working when a built-in one gets
-the same name, and its queries go on calling its own.
+The list never grows. If a later release adds a built-in with the name of a user's function, the
+user's queries keep calling the user's function.
 """
 
 from __future__ import annotations

@@ -132,8 +132,8 @@ _NUMBER = re.compile(rf"\s*{_DECIMAL.pattern}[dDfF]?\s*", re.ASCII)
 _LITERAL = re.compile(
     r"-?(0x[\da-fA-F]+(_[\da-fA-F]+)*|0o[0-7]+(_[0-7]+)*|[1-9]\d*(_\d+)+)", re.ASCII
 )
-# Digits beyond which a number cannot be an integer of 64 bits; Python's int() of a long string
-# takes time quadratic in its length.
+# Longer strings are not parsed as 64-bit integers, because Python's int() takes time quadratic in
+# their length.
 _INTEGER_CHARS_MAX = 4_000
 
 
@@ -365,7 +365,7 @@ def assert_true(value: Any, message: Any = None) -> bool:
 
 @FAMILY.add("counter", 2, 3, needs_context=True, volatile=True, has_state=True)
 def counter(context: Context, name: Any, initial: Any, increment: Any = 1) -> int:
-    """``initial`` on the first call with a name in a query, then ``increment`` more each time."""
+    """Return the next value of a named per-query counter, which starts at ``initial``."""
     key = ("counter", expect_string("counter", name))
     step = expect_int("counter", increment)
     if step == 0:
@@ -375,22 +375,28 @@ def counter(context: Context, name: Any, initial: Any, increment: Any = 1) -> in
     return int(found)
 
 
-# ----------------------------------------------------------------------------- clock and chance
+# ----------------------------------------------------------------------------- clock and random
 
 
 @FAMILY.add("timestamp", 0, 1, needs_context=True)
 def timestamp(context: Context, *value: Any) -> int:
-    """Milliseconds from 1970-01-01T00:00Z of the statement's clock, or ``nanos_of`` a value."""
+    """Return the statement's start in milliseconds since 1970, or convert a temporal value."""
     return timestamp_in(1_000_000, context, *value)
 
 
 def timestamp_in(unit_nanos: int, context: Context, *value: Any) -> int:
-    """``timestamp()`` in a unit. All its forms count in the same one, so that they can be added."""
+    """Compute ``timestamp()`` in units of ``unit_nanos``.
+
+    Dates, times and durations all use the same unit, so that their timestamps can be added.
+    """
     return check_int((nanos_of(*value) if value else epoch_nanos(context.now)) // unit_nanos)
 
 
 def nanos_of(value: Any) -> int:
-    """The nanoseconds of a duration, since midnight, or since 1970. Local times count as UTC."""
+    """Convert a temporal value to nanoseconds. Values without a zone count as UTC.
+
+    A date or datetime counts from 1970, a time from midnight, and a duration gives its length.
+    """
     if isinstance(value, DateTime):
         return epoch_nanos(value)
     if isinstance(value, Date):

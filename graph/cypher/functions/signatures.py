@@ -62,7 +62,7 @@ class Signature:
         """Whether a call with arguments of these kinds cannot fail."""
         if self.total == _ALWAYS:
             return True
-        # A third argument is the step of ``range``, which must not be 0.
+        # A call with three arguments can fail: it is ``range``, whose step may be 0.
         return 0 < len(kinds) <= 2 and self.total.issuperset(map(family, kinds))
 
 

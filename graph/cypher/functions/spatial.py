@@ -37,7 +37,7 @@ point.withinBBox(point :: POINT, lowerLeft :: POINT, upperRight :: POINT) :: BOO
     replaced={"distance": "point.distance"},
 )
 
-_TINY = 1e-290  # smaller squares have lost digits
+_TINY = 1e-290  # a smaller sum of squares may have lost precision by underflow
 EARTH_RADIUS_M = 6_378_140.0
 _SYSTEMS = {
     "cartesian": (7203, False, 2),
@@ -100,14 +100,17 @@ def _system(value: dict[str, Any]) -> tuple[int, bool, int] | None:
 
 @FAMILY.add("point.distance distance", 2)
 def distance(a: Any, b: Any) -> float | None:
-    """Metres on WGS 84, units of the axes otherwise; null for two systems, or no point."""
+    """The distance in metres for WGS 84 points, and in coordinate units for Cartesian ones.
+
+    It is null if the coordinate systems differ, or if an argument is not a point.
+    """
     if not isinstance(a, Point) or not isinstance(b, Point):
         return None
     if type(a) is not type(b) or len(a) != len(b):
         return None
     if not isinstance(a, WGS84Point):
         return _length(*(x - y for x, y in zip(a, b, strict=True)))
-    # The haversine formula, in the steps that give Neo4j's last digits.
+    # The haversine formula, with its operations ordered to match Neo4j to the last digit.
     radius = EARTH_RADIUS_M + ((a[2] + b[2]) / 2 if len(a) == 3 else 0.0)
     lon_a, lat_a, lon_b, lat_b = map(math.radians, (*a[:2], *b[:2]))
     across = math.cos(lat_a) * math.cos(lat_b) * math.sin((lon_b - lon_a) / 2) ** 2

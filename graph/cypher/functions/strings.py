@@ -109,7 +109,7 @@ def to_upper(value: Any) -> str:
     return expect_string("toUpper", value).upper()
 
 
-# The store can search its strings as these functions would convert them.
+# The case conversions that the store can apply itself when it searches its strings.
 CASES: dict[Callable[..., Any], Callable[[str], str]] = {to_lower: str.lower, to_upper: str.upper}
 
 # While a string is built, its size is checked each time it has grown by this many characters.
@@ -245,7 +245,7 @@ def _not_negative(name: str, what: str, value: Any) -> int:
 
 
 def _sliced(part: Callable[..., slice]) -> VectorImplementation:
-    """Vectorize a function that gives a part of a string, for constants that are positive or 0."""
+    """Vectorize a substring function whose other arguments are non-negative constants."""
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         texts, *others = arguments
@@ -259,7 +259,7 @@ def _sliced(part: Callable[..., slice]) -> VectorImplementation:
 
 @FAMILY.add("substring", 2, 3, vector=_sliced(lambda at, length=2**63: slice(at, at + length)))
 def substring(value: Any, start: Any, length: Any = 2**63) -> str:
-    """Start and length are truncated, as for left and right, since JavaScript sends floats."""
+    """Return a substring. Float arguments are truncated, since JavaScript clients send floats."""
     text = expect_string("substring", value)
     first = _not_negative("substring", "start", start)
     return text[first : first + _not_negative("substring", "length", length)]

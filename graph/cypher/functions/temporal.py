@@ -237,7 +237,10 @@ def _as_local(value: Any, name: str) -> DateTime:
 
 
 def _bases(fields: Fields, name: str) -> tuple[Date, Time | None, native.tzinfo | None]:
-    """Return the date with its fields applied, the base time of day, and the base's zone."""
+    """Read the base values ``date``, ``time`` and ``datetime`` in a map of temporal fields.
+
+    Returns the date with the map's date fields applied, the base time of day, and that time's zone.
+    """
     whole = fields.get("datetime")
     date_base, time_base = fields.get("date", whole), fields.get("time", whole)
     date = date_from_fields(fields, None if date_base is None else _date_of(date_base, name))
@@ -262,7 +265,7 @@ def _date_time(context: Context, value: Any) -> DateTime:
     date, clock, old = _bases(value, "datetime")
     new = _zone_in(value)
     if clock is not None and old is not None and new is not None:
-        # The base is a moment: move it to the new zone, then apply the clock's fields.
+        # The base value has a zone. Convert it to the new zone first, then apply the time fields.
         moment = zoned(date, _with_zone(clock, old))
         moved = date_time_of_instant(epoch_nanos(moment), new)
         date, clock, new = moved.date(), moved.time(), moved.tzinfo
@@ -445,7 +448,7 @@ def _truncated(
 
 
 def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """A decorator for defaults: the current time for the value, and no fields for null."""
+    """Register a ``truncate`` function, whose value defaults to now, and its fields to none."""
 
     def note(implementation: Callable[..., Any]) -> Callable[..., Any]:
         def truncate(context: Context, unit: Any, value: Any = _NOTHING, fields: Any = None) -> Any:

@@ -96,7 +96,8 @@ def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
 class _Moment(NamedTuple):
     """A temporal value whose missing date, time or zone is taken from the other operand.
 
-    ``known``: the instant, since a local time is ambiguous when the clocks go back.
+    ``known`` holds the nanoseconds since 1970 if they are known, since a local time is ambiguous
+    when the clocks go back.
     """
 
     date: Date
@@ -145,7 +146,7 @@ def _pair(a: Any, b: Any, name: str) -> tuple[_Moment, _Moment, bool]:
 
 
 def _instant(value: Any) -> int | None:
-    """The instant of a value that has one of its own."""
+    """The nanoseconds since 1970 of a zoned datetime; None for any other value."""
     if isinstance(value, DateTime) and value.tzinfo is not None:
         return epoch_nanos(value)
     return None
@@ -164,7 +165,7 @@ def _end_date(first: _Moment, second: _Moment) -> int:
 def _whole_months(first: _Moment, second: _Moment) -> int:
     end = date_of_ordinal(_end_date(first, second))
     start = first.date
-    # Months scaled by 32 with the day added: cut off toward zero, only whole months remain.
+    # Count each month as 32 days. Dividing by 32 toward zero then drops an incomplete month.
     days = ((end.year - start.year) * 12 + end.month - start.month) * 32 + end.day - start.day
     return days // 32 if days >= 0 else -(-days // 32)
 

@@ -114,7 +114,10 @@ def _week_date(year: int, week: int, day: int) -> Date:
 
 
 def _day_from(year: int, month: int, day: int, before_month: int, name: str) -> Date:
-    """Day number ``day`` from the first of ``month``, before the first of ``before_month``."""
+    """Return day number ``day`` of the period from ``month`` up to ``before_month``.
+
+    ``before_month`` is excluded. A day beyond the period is an error about the field ``name``.
+    """
     first = ordinal_of(year, month, 1)
     following = (year, before_month) if before_month <= 12 else (year + 1, 1)
     end = ordinal_of(*following, 1) - 1
@@ -127,7 +130,7 @@ def _day_from(year: int, month: int, day: int, before_month: int, name: str) -> 
 
 
 def nanosecond(fields: Mapping[str, Any]) -> int | None:
-    """The part below a second, from the fields that give it; ``None`` if none does.
+    """Combine the sub-second fields into nanoseconds; ``None`` if there are none.
 
     With a millisecond given, microsecond and nanosecond count within it, and so on.
     """

@@ -47,7 +47,7 @@ _DATE = (
     r"|(?P<month_>\d{2})(?P<day_>\d{2})?"
     r"|(?P<ordinalDay_>\d{3}))?)"
 )
-# With colons (one digit is enough), or without.
+# A time of day, with colons (9:5:7) or without (090507). With colons, one digit per part suffices.
 _CLOCK = (
     r"(?:(?P<hour>\d{1,2})"
     r"(?::(?P<minute>\d{1,2})(?::(?P<second>\d{1,2})(?:[.,](?P<fraction>\d{1,9}))?)?)?"
@@ -81,7 +81,10 @@ _Parse = TypeVar("_Parse", bound=Callable[..., Any])
 
 
 def _of_text(parse: _Parse) -> _Parse:
-    """Wrap a parser so that invalid text, except an offset, is a syntax error as in Neo4j."""
+    """Make a parser report invalid text as a syntax error, as Neo4j does.
+
+    An invalid UTC offset remains an argument error.
+    """
 
     @wraps(parse)
     def checked(*arguments: Any) -> Any:
@@ -127,7 +130,7 @@ def _clock(found: re.Match[str], zone: native.tzinfo | None) -> Time:
     parts = found.group(*(_COMPACT_PARTS if found["hour_"] else _CLOCK_PARTS))
     hour, minute, second = int(parts[0] or 0), int(parts[1] or 0), int(parts[2] or 0)
     nanos = int((parts[3] or "").ljust(9, "0"))
-    if hour < 24 and minute < 60 and second < 60:  # the constructor takes longer
+    if hour < 24 and minute < 60 and second < 60:  # ``from_ticks`` is faster than ``Time()``
         return Time.from_ticks(((hour * 60 + minute) * 60 + second) * 10**9 + nanos, zone)
     try:
         return Time(hour, minute, second, nanos, zone)
@@ -194,7 +197,7 @@ def parse_date_time(text: str, default: native.tzinfo) -> DateTime:
 
 
 def _at_offset(value: DateTime, offset: native.tzinfo) -> DateTime:
-    """The moment with the offset that is written beside a zone's name.
+    """Apply the explicit offset in a text such as ``...+01:00[Europe/Stockholm]``.
 
     Raises:
         CypherArgumentError: the zone does not have the offset at that local time.
@@ -208,7 +211,7 @@ def _at_offset(value: DateTime, offset: native.tzinfo) -> DateTime:
     return value
 
 
-# Fractions are slow, and the text is mostly a constant of the statement.
+# Cached because ``Fraction`` arithmetic is slow, and the text is usually a constant.
 @lru_cache(maxsize=256)
 @_of_text
 def parse_duration(text: str) -> Duration:

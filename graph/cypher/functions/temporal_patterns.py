@@ -1,7 +1,7 @@
 """``format``, and dates, times and durations from text of a given pattern, such as dd.MM.yyyy.
 
 The letters of a duration's pattern are units. Each counts what the larger units of the pattern
-leave over: 14 months are ``M`` 14, but ``y M`` 1 2.
+leave over: 14 months give "14" with the pattern ``M``, but "1 2" with ``y M``.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ _READERS: Final[dict[str, Callable[[Fields], Any]]] = {
 
 # ----------------------------------------------------------------------------- durations
 
-# The size of each pattern letter's unit, in the smallest unit of its group.
+# The size of each pattern letter's unit in months, days or nanoseconds.
 _MONTHS: Final = {"y": 12, "u": 12, "Y": 12, "q": 3, "Q": 3, "M": 1, "L": 1}
 _DAYS: Final = {"w": 7, "W": 7, "d": 1, "D": 1}
 _NANOS: Final = {
@@ -160,7 +160,7 @@ _NANO_DIGITS: Final = 9
 
 
 def _tokens(pattern: str) -> list[tuple[str, int]]:
-    """Split a duration pattern into (unit, count of letters), and literal text with 0."""
+    """Split a duration pattern into (letter, repetitions) and (literal text, 0) tokens."""
     found: list[tuple[str, int]] = []
     for token in TOKEN.finditer(pattern):
         letters, quoted = token["letters"], token["quoted"]

@@ -64,7 +64,7 @@ b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
 
 FloatArray = npt.NDArray[np.float64]
 Measure = Callable[[FloatArray, FloatArray], FloatArray]
-# The numbers in one batch. They fit the CPU cache while a measure reads them several times.
+# The matrix elements per batch. A batch fits the CPU cache, since a metric reads it repeatedly.
 _MATRIX_NUMBERS = 65_536
 
 
@@ -132,7 +132,7 @@ def by_matrices(measure: Measure) -> VectorImplementation:
 
 
 def _packed(vector: Vector) -> ObjectArray:
-    """The values of a column, with the store's arrays where they have not become lists."""
+    """Return a column's values, without converting the store's packed arrays to lists."""
     if isinstance(vector, ListVector) and isinstance(vector.table, ObjectLists):
         return vector.table.values.take(vector.numbers)
     return vector.data

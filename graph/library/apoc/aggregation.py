@@ -151,7 +151,7 @@ def graph(rows: Rows) -> dict[str, list[Any]]:
     nodes: dict[Any, None] = {}
     relationships: dict[Any, None] = {}
     waiting = [row[0] for row in reversed(rows)]
-    seen: set[int] = set()  # values share their parts
+    seen: set[int] = set()  # the lists and maps already visited, which values may share
     while waiting:
         value = waiting.pop()
         if type(value) is NodeRef:

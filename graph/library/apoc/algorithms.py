@@ -1,4 +1,4 @@
-"""``apoc.algo``: paths between two nodes, the cheapest first, and what joins some nodes."""
+"""``apoc.algo``: cheapest and simple paths, and the relationships within a set of nodes."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _PATHS = "(path :: PATH, weight :: FLOAT)"
 
 
 class _CostReader:
-    """Reads the costs of relationships. A cost is valid if it is a number from 0 on."""
+    """Reads the costs of relationships. A valid cost is a non-negative number."""
 
     def __init__(self, root: GraphReads, key: str, default: float) -> None:
         self._root, self._key, self._default = root, key, default
@@ -72,7 +72,8 @@ def _cheapest(
         call.memo.update(settings=settings, search=search)
     with suppress(ValueError):
         return _routes(call.memo["search"], start.id, end.id, count)
-    # An invalid cost is an error only on a step that might have led to a cheaper path.
+    # The search met an invalid cost. Repeat it over the valid relationships, and fail only if an
+    # invalid one might have led to a cheaper path.
     valid = StoredNetwork(call.root, call.budget, ways, StepRules(costs.are_valid, costs.checked))
     search = CheapestPaths(valid)
     tree = search.tree(start.id, ids_of([end]))
