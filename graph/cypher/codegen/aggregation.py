@@ -50,7 +50,10 @@ def _aggregation(
 
 
 def _without_path_count(item: p.AggregateItem) -> p.AggregateItem:
-    """Generated code lists its paths, so each row has the weight 1."""
+    """Drop the argument that weights each row by the number of paths that it stands for.
+
+    Generated code produces one row for each path, so every weight would be 1.
+    """
     match item.function, item.arguments:
         case "path_count", (FunctionCall("@path_count"),):
             return replace(item, function="count", arguments=())
@@ -108,7 +111,8 @@ def _results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[K
     for item, state, kind in zip(plan.aggregates, states, kinds, strict=True):
         aggregate = make_aggregate(item.function, item.distinct)
         if kind in ENTITIES and not _counts(item):
-            # Bare ids are told apart faster than references, and a count needs no references.
+            # Integer ids are deduplicated faster than reference objects, and a count does not need
+            # the objects at all.
             if item.distinct:
                 state = g.assign(f"[*dict.fromkeys({state})]")
                 aggregate = make_aggregate(item.function)
@@ -125,7 +129,8 @@ def _results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[K
 
 
 def _of_values(run: FunctionRun, aggregate: Aggregate, values: list[Any]) -> Any:
-    # To compare a list or map takes as long as it is large, and many rows may share one.
+    # Comparing a list or map takes time in proportion to its size, and many rows may share one
+    # value. ``group_key`` is called only to charge that work to the run.
     if not _NESTED.isdisjoint(map(type, values)):
         group_key(values, run.work)
     run.spend(2 + (len(values) >> 2))

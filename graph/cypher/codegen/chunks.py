@@ -1,4 +1,4 @@
-"""Rows of generated code as a chunk, for the vectorized operators and expressions that it calls."""
+"""Converts rows of generated code to a chunk, for calls of vectorized operators and expressions."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ __all__ = ["chunk_of"]
 
 
 def chunk_of(kinds: Mapping[str, Kind | None], rows: Sequence[tuple[Any, ...]]) -> Chunk:
-    """The rows as columns. A column with a kind holds bare ids."""
+    """Transpose rows into a chunk. A column whose kind is not None holds entity ids."""
     transposed = zip(*rows, strict=True) if rows else [()] * len(kinds)
     columns = zip(kinds.items(), transposed, strict=True)
     return Chunk({name: _vector(kind, values) for (name, kind), values in columns}, len(rows))

@@ -1,7 +1,7 @@
-"""Plan nodes without a producer of their own: their operator runs within the generated function.
+"""Runs a vectorized operator inside a generated function, for plan nodes without a producer.
 
-The rows of the node's input are collected and handed to the operator as its argument, and the
-generated code goes on with the rows that come back. So such a node costs only its own part.
+The rows of the node's input are collected and passed to the operator as its argument. The generated
+code continues with the operator's output, so the rest of the plan still runs as generated code.
 """
 
 from __future__ import annotations
@@ -28,10 +28,12 @@ __all__ = ["embedded"]
 
 # To start an operator takes as long as this many steps.
 _OPERATOR_STEPS = 20
-# Procedures that applications call in small statements. A run that falls back calls them twice, so
-# they must have no effects, and none that reads the whole graph is among them.
+# Name prefixes of the procedures that generated code may call. Applications use them in small
+# statements. A run that falls back to the operators calls a procedure twice, so none of them may
+# have side effects or read the whole graph.
 _SMALL_PROCEDURES = ("db.index.", "@search ", "apoc.util.validate", "apoc.path.")
-# These scan a whole vector index. Full-text procedures call ``Budget.before_long_step`` instead.
+# Name prefixes of the procedures that may take long, because they scan a whole vector index.
+# Full-text procedures are not listed: they call ``Budget.before_long_step`` themselves.
 _WAITING = ("db.index.vector.", "@search ")
 _KINDS = {"node": Kind.NODE, "relationship": Kind.RELATIONSHIP}
 

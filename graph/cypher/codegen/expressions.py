@@ -1,9 +1,9 @@
 """Code for expressions: one assignment for each operation, and ``if`` for what is conditional.
 
-What an operation means is not decided here: the code calls the functions for single values that
-the operators call too. Where these would refuse a value, the run falls back, and the operators
-report the error. An expression without code of its own is evaluated by its vectorized form, for a
-chunk of one row.
+The generated code calls the same scalar functions as the vectorized operators, so both have the
+same semantics. If a value is invalid, the run falls back to the operators, which report the error.
+An expression for which no code is generated is evaluated in its vectorized form, on a chunk of one
+row.
 """
 
 from __future__ import annotations
@@ -48,7 +48,8 @@ __all__ = ["condition", "evaluate", "evaluate_boxed", "is_volatile"]
 _NULL = Value("None")
 _PYTHON_OPERATORS = {"=": "==", "<>": "!="}
 _GROWING = frozenset((str, list))
-# A single call on a longer string or list takes longer than a small statement may.
+# A longer string or list parameter makes the run fall back to the operators, because even one
+# function call on it would take too long for a small statement.
 _PARAMETER_LENGTH_MAX = 65_536
 # An expression that is evaluated in its vectorized form takes as long as this many steps.
 _VECTORIZED_STEPS = 30
@@ -93,7 +94,10 @@ def _is_constant(expression: syntax.Expression) -> bool:
 
 
 def _refuse_entities(parameter: Any) -> None:
-    """Leave a run to the operators if a write may change what is computed of a parameter."""
+    """Fall back to the operators if a parameter contains nodes or relationships.
+
+    A write may change those entities, so an expression over the parameter is not a constant.
+    """
     if type(parameter) not in COMPARED_AS_IN_PYTHON and has_references((parameter,)):
         raise FallbackError
 

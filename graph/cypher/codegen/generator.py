@@ -1,10 +1,10 @@
 """The base of code generation: rows as local variables, loops, and buffers.
 
 Each kind of plan node has a *producer*: a context manager that opens the loops and conditions of
-its node, gives the row that is at hand inside them, and closes them again. Whoever consumes the
+its node, yields the variables of the current row, and closes the loops again. The consumer of the
 rows writes its own code in between (Neumann 2011, "Efficiently compiling efficient query plans for
-modern hardware"). A producer gives its row exactly once, so no code is written twice: a node whose
-rows come from several places collects them in a ``Buffer`` first.
+modern hardware"). A producer yields exactly once, so no code is written twice: a node whose rows
+come from several places collects them in a ``Buffer`` first.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ __all__ = ["ENTITIES", "REFERENCES", "Buffer", "Enclosing", "Generator", "Produc
 
 ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
-# Loops up to this length start without checking the remaining steps.
+# A loop with at most this number of iterations starts without checking that it fits the step limit.
 _SHORT_LOOP = 32
 
 
@@ -34,8 +34,9 @@ _SHORT_LOOP = 32
 class Value:
     """A value in generated code: the name of its variable or constant, and its kind.
 
-    A NODE or RELATIONSHIP is a bare id, a BOOL is True or False, and an OBJECT is any value, with
-    references for entities. Each may be None if ``nullable``.
+    A NODE or RELATIONSHIP is a bare id (an integer), and a BOOL is True or False. An OBJECT is any
+    value, in which entities are ``NodeRef`` or ``RelationshipRef`` objects. A value of any kind may
+    be None if ``nullable`` is set.
     """
 
     code: str
@@ -80,7 +81,8 @@ class Generator(SourceCode):
         self.procedures = procedures
         self.functions = functions
         self.may_wait = self.has_operators = False  # see ``Program``
-        self.results_wait = False  # whether the rows at hand are held until all writes are done
+        # Whether the current rows are buffered until all writes of the enclosing subquery are done.
+        self.results_wait = False
         self._steps = self.initial(str(FIRST_STEPS))
 
     def rows(self, plan: Plan, enclosing: Enclosing) -> AbstractContextManager[Row]:
@@ -100,7 +102,7 @@ class Generator(SourceCode):
     def loop(
         self, targets: str, items: str, stops: tuple[str, ...] = (), sized: str | None = None
     ) -> Iterator[None]:
-        """Write a loop that charges a step per turn.
+        """Write a loop that charges one step for each iteration.
 
         ``sized`` is the code of a collection with the same length as ``items``.
         """
@@ -188,7 +190,7 @@ class Buffer:
         self._held: list[str] = []
 
     def append(self, row: Row) -> None:
-        """Write code that appends the row. A buffer is filled at one place in the code."""
+        """Write code that appends the row. Call this only once for each buffer."""
         self._row = row
         codes = dict.fromkeys(value.code for value in row.values())
         self._held = [code for code in codes if code not in self._outer]
@@ -201,7 +203,7 @@ class Buffer:
 
     @contextmanager
     def rows(self, stops: tuple[str, ...] = (), items: str | None = None) -> Iterator[Row]:
-        """Write a loop over the buffer's rows, or over ``items``, which are some of them."""
+        """Write a loop over the buffer's rows. ``items`` is the code of a subset to use instead."""
         generator = self._generator
         names: Mapping[str, str] = {code: generator.local() for code in self._held}
         with generator.loop(tuple_of(names.values()), items or self.name, stops):

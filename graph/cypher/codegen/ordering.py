@@ -60,7 +60,8 @@ def _ordered(g: Generator, plan: p.Sort | p.Top, enclosing: Enclosing) -> Iterat
     with g.rows(source, inner) as row:
         row, deferred = _projected(g, projections, row)
         _compute(g, [name for name, _ in plan.items], row, deferred)
-        # No name of a column begins with two at signs.
+        # Also buffer the values that the deferred items read. Their names begin with "@@", so they
+        # cannot collide with the name of a column.
         read = {f"@@{v.code}": v for item in deferred.values() for v in item.row.values()}
         buffer.append({**row, **read})
         if presorted:

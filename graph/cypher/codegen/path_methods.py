@@ -1,4 +1,7 @@
-"""A generated function has few paths, so it lists them where the operators use another method."""
+"""Generates the code for plan nodes whose operators avoid enumerating paths.
+
+A generated function only handles few paths, so it simply enumerates them.
+"""
 
 from __future__ import annotations
 

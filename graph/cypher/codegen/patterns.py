@@ -1,7 +1,7 @@
 """Producers that follow relationships: single ones, chains, and variable lengths.
 
-Rows come in the order in which the operators give them for one input row: relationships as the
-storage orders them, and paths of variable length by their length.
+For one input row, rows come in the same order as from the vectorized operators: relationships in
+storage order, and variable-length paths in order of length.
 """
 
 from __future__ import annotations
@@ -54,9 +54,9 @@ def _bound(row: Row, *columns: tuple[str | None, Value]) -> Row:
 def _step(
     g: Generator, plan: Any, node: str, stops: tuple[str, ...] = (), *, only_ends: bool = False
 ) -> Iterator[tuple[str, str]]:
-    """Write a loop over a node's relationships; yield the variables for each and its far end.
+    """Write a loop over a node's relationships, and yield the variables (relationship, neighbour).
 
-    With ``only_ends``, the first of these gets no value.
+    With ``only_ends``, the generated code does not assign the relationship variable.
     """
     relationships, neighbours, relationship, neighbour = (g.local() for _ in range(4))
     if g.repeats:
@@ -94,7 +94,10 @@ def _expand(g: Generator, plan: p.Expand, enclosing: Enclosing) -> AbstractConte
 
 @contextmanager
 def _expand_all(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[Row]:
-    """Generate an expansion along one relationship. A filter above tests ``plan.names``."""
+    """Generate an expansion along one relationship.
+
+    Dynamic types (``plan.names``) are ignored here, because a later filter in the plan tests them.
+    """
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
         only_ends = plan.relationship is None and not plan.distinct_from
@@ -169,7 +172,7 @@ def _ends_of_relationship(
 def _ends(
     graph: GraphReads, relationship: int | None, direction: str, types: tuple[str, ...] | None
 ) -> list[tuple[int, int]]:
-    """The ends of a relationship, left and right, in each way in which a pattern matches it."""
+    """The (left node, right node) pairs with which a relationship matches a pattern."""
     if relationship is None or not graph.has_relationship(relationship):
         return []
     type_name, source, target = _entry(graph, relationship)
@@ -368,7 +371,9 @@ def _one_shortest(g: Generator, plan: p.ShortestPath, enclosing: Enclosing) -> I
                 g.call(shortest_path, "run", expanders, ends[0].code, ends[1].code, maximum)
             )
             long_enough = f"len({path}.relationships) >= {g.constant(plan.minimum)}"
-            if plan.count is not None:  # a selector then looks for further paths, and ways round
+            # The operators handle a path selector that needs further searching: for more than one
+            # path, or for a longer path because the shortest is below the minimum length.
+            if plan.count is not None:
                 count = evaluate_boxed(g, plan.count, {})
                 g.fall_back_if(f"type({count}) is not int or {count} != 1")
                 g.fall_back_if(f"{path} is not None and not {long_enough}")

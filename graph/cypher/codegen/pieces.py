@@ -1,7 +1,8 @@
-"""Runs one write of a large statement for a piece of its rows, as a generated function.
+"""Runs one write clause of a large statement as a generated function, on a batch of rows.
 
-The function writes to an overlay, whose changes become one step of the statement. Whether a piece
-is given up depends on counted work alone, so a statement that is replayed takes the same ids.
+Such a batch is called a *piece*. The function writes to an overlay, whose changes become one step
+of the statement. Only counted work, and not time, decides whether a piece falls back to the
+operators. So a statement that is replayed allocates the same ids.
 """
 
 from __future__ import annotations
@@ -34,7 +35,11 @@ _ROWS = f"{p.HIDDEN}rows"  # the parameter by which the function gets its rows
 
 
 class _PieceProgram(NamedTuple):
-    """``function`` gives the input row of each output row, and its values for ``added``."""
+    """The generated function for a write clause.
+
+    ``function`` returns two lists with one entry per output row: the number of its input row, and
+    its values for the new columns ``added``.
+    """
 
     function: Callable[..., Any]
     added: dict[str, Kind | None]
@@ -42,7 +47,7 @@ class _PieceProgram(NamedTuple):
 
 
 def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | None:
-    """Write for some rows and return their output. None means that nothing was done."""
+    """Run the write for ``rows``, and return the output rows. None means that nothing was done."""
     writer, context = writer_of(execution), execution.context
     if writer.counters.nodes_deleted or writer.counters.relationships_deleted:
         return None  # rows may hold deleted entities, which only operators notice

@@ -5,7 +5,8 @@ expects few rows. Estimates can be wrong, and parameters differ, so each run may
 number of steps; a larger one falls back to the operators. A balance of steps saved and steps wasted
 keeps a statement whose runs are mostly large from trying again and again.
 
-All of this goes by counted work. The two ways give the same answers, so it decides only the cost.
+These decisions depend on counted work. A generated function returns the same results as the
+operators, so the choice only affects speed.
 """
 
 from __future__ import annotations
@@ -32,9 +33,10 @@ __all__ = ["ADAPTIVE", "ALWAYS", "GIVEN_UP", "NEVER", "Generated", "Policy", "br
 # The exceptions that make a generated function fall back to the operators.
 GIVEN_UP = (FallbackError, NeedsRootError, GraphError, OverflowError)
 
-# The fixed cost of the operators in steps: of a statement, of an operator that reads, and of the
-# others. Those that change entities pay for each chunk that a few rows touch. The limit keeps the
-# run of a long plan within milliseconds.
+# The fixed cost of running the vectorized operators, in steps: per statement, per reading operator,
+# and for the types of operator that differ from that default. Operators that change entities pay
+# for each chunk that their few rows touch. ``_BREAK_EVEN_MAX`` caps the sum, which keeps the
+# generated run of a long plan within milliseconds.
 _STATEMENT_STEPS = 64
 _READ_OPERATOR_STEPS = 64
 _OPERATOR_STEPS: dict[type, int] = {
@@ -45,13 +47,16 @@ _OPERATOR_STEPS: dict[type, int] = {
     p.Delete: 1_024,
 }
 _BREAK_EVEN_MAX = 2_048
-# Estimates of paths are often far too high, and a run that is tried in vain costs little.
+# A function is generated unless the row estimate exceeds the step limit by this factor. Estimates
+# of paths are often far too high, and a run that falls back costs little.
 _ESTIMATE_SLACK = 16
 _WRITES = (p.Create, p.Merge, p.Update, p.Delete)
-# The balance stays within about this many runs at the limit, so that old runs are forgotten.
+# The balance of saved and wasted steps stays within about this multiple of one run's step limit, so
+# that old runs are forgotten.
 _BALANCE_RUNS = 8
-# The credit for each run that skips the function, as a fraction of the step limit. A statement that
-# is always large thus wastes at most this fraction of the limit per run.
+# While the balance is negative, the generated function is skipped, and each run adds this fraction
+# of the step limit to the balance. A statement that is always too large thus wastes at most this
+# fraction of the limit per run, on average.
 _RECOVERY = 1 / 64
 
 
@@ -62,14 +67,15 @@ class Policy:
     # Runs of a plan before its function is generated; None: never. Generating takes as long as
     # some ten runs of the operators.
     runs_before: int | None
-    # Steps that a run may take, as a multiple of those at which the operators become faster.
+    # The step limit of a run, as a multiple of the break-even point: the number of steps from which
+    # the vectorized operators are faster.
     overrun: int
-    # Whether estimates and earlier runs are heeded.
+    # Whether row estimates and the cost of earlier runs affect the choice.
     adaptive: bool
 
 
 ADAPTIVE = Policy(runs_before=10, overrun=3, adaptive=True)
-# The two ways by themselves, for tests and measurements.
+# Policies that force generated code or the operators, for tests and measurements.
 ALWAYS = Policy(runs_before=0, overrun=100, adaptive=False)
 NEVER = Policy(runs_before=None, overrun=0, adaptive=False)
 
@@ -144,7 +150,7 @@ class Generated:
         try:
             run.check_limits()
             columns = self._program.function(run, graph, parameters)
-        except CorruptionError:  # the operators would meet the same block
+        except CorruptionError:  # the operators would read the same corrupt block
             raise
         except GIVEN_UP:
             self._balance = max(self._balance - run.steps, -_BALANCE_RUNS * steps_max)

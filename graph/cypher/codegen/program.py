@@ -39,8 +39,9 @@ _PRODUCERS: dict[Any, Any] = {
     **writes.PRODUCERS,
 }
 
-# The fields of each plan node that its producer heeds, or may ignore. A node that has any other
-# field set is run by its operator, so a new field cannot make the two ways differ.
+# The fields of each plan node that its producer handles or may safely ignore. A node that has any
+# other field set is run by its operator. So a new field cannot make generated code give other
+# results than the operators.
 _KNOWN_FIELDS: dict[type, str] = {
     p.AccessUnion: "variable parts row entity fallback_label",
     p.Aggregation: "keys aggregates",
@@ -54,7 +55,8 @@ _KNOWN_FIELDS: dict[type, str] = {
     **{kind: " ".join([field.name for field in fields(kind)]) for kind in path_methods.PRODUCERS},
     p.BuildPath: "variable nodes relationships acyclic",
     p.Cartesian: "right",
-    p.CountMatches: " ".join([field.name for field in fields(p.CountMatches)]),  # only ``inner``
+    # The producer of this node reads only ``inner``, and may ignore the other fields.
+    p.CountMatches: " ".join([field.name for field in fields(p.CountMatches)]),
     p.CountStore: "name what label types",
     p.Create: "nodes relationships",
     p.Degree: "source name types direction every",
@@ -67,7 +69,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.HashJoin: "right left_keys right_keys",
     p.IdSeek: "variable value many entity",
     p.IndexIn: "variable label key values entity",
-    # The producer asks only for ``given`` and ``shape``, which stand for all fields.
+    # The producer reads only ``given`` and ``shape``, which are derived from all the fields.
     p.IndexRange: " ".join([field.name for field in fields(p.IndexRange)]),
     p.IndexSeek: "variable label keys values unique entity",
     p.KeepOrder: "inner row",
@@ -153,7 +155,11 @@ def _called(plan: p.Plan) -> Iterator[str]:
 def _without_recheck(
     g: Generator, plan: p.Filter | p.SemiApply, enclosing: Enclosing
 ) -> AbstractContextManager[Row]:
-    """A recheck needs no code, because a run falls back at the first error of an early step."""
+    """Generate no code for a recheck, which repeats a predicate that was evaluated early.
+
+    The recheck raises the errors that the early evaluation suppressed. Generated code suppresses
+    none: it falls back to the operators at the first error.
+    """
     return g.rows(plan.input, enclosing)
 
 

@@ -117,7 +117,7 @@ def _limit(g: Generator, plan: p.Limit, enclosing: Enclosing) -> Iterator[Row]:
     left = None if plan.limit is None else row_count(g, plan.limit)
     wanted = [] if left is None else [left]
     inner = enclosing if left is None else enclosing.until(f"not {left}")
-    # Whatever writes has run to its end before it gives its first row.
+    # Stopping early loses no writes, because a write clause finishes before its first output row.
     with g.where(*([] if plan.exhaust else wanted)), g.rows(plan.input, inner) as row:
         skipped = [] if skip is None else [f"({skip} := {skip} - 1) < 0"]
         with g.where(*skipped, *(wanted if plan.exhaust else [])):

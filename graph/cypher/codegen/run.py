@@ -32,11 +32,12 @@ __all__ = ["FIRST_STEPS", "FallbackError", "FunctionRun", "fall_back"]
 # take long.
 FIRST_STEPS = 16
 _STEPS_AT_ONCE_MAX = 128
-# The memory that one step stands for.
+# Allocating this number of bytes counts as one step.
 _STEP_BYTES = 512
 # The steps charged for each budget check by an operator or a function.
 _CHECK_STEPS = 8
-# Steps take microseconds, unless stored values are huge. Then the clock ends the run.
+# A run that takes longer than this falls back. The step limit alone is not enough, because a step
+# takes far more than its usual microseconds if stored values are huge.
 _SECONDS_MAX = 0.05
 # The extra cost in steps, compared with the operators, of reading a whole node or relationship.
 _ENTITY_STEPS = 2
@@ -100,7 +101,10 @@ class FunctionRun(Struct, eq=False):
 
     @property
     def work(self) -> Work:
-        """The count that all walks through nested values share, so that large ones end the run."""
+        """The work counter that all traversals of nested lists and maps share.
+
+        A very large value exhausts it, and the run then falls back.
+        """
         if self._work is None:
             self._work = Work(fall_back)
         return self._work
@@ -112,7 +116,7 @@ class FunctionRun(Struct, eq=False):
     # limits
 
     def check_limits(self) -> None:
-        """Fall back if the time is up or the statement was terminated. The operators say which."""
+        """Fall back after a timeout or a termination. The operators then raise the proper error."""
         limits = self._limits
         if limits.deadline_s is not None and limits.clock and limits.clock() > limits.deadline_s:
             raise FallbackError

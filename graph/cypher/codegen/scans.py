@@ -1,4 +1,4 @@
-"""Producers of first nodes and relationships: index lookups, ids, and scans of few nodes."""
+"""Generates the code for the start of a pattern: index seeks, id seeks and small scans."""
 
 from __future__ import annotations
 

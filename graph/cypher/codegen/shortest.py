@@ -1,4 +1,4 @@
-"""Lets generated code use the traversal core, for as long as a search needs no arrays."""
+"""Lets generated code use ``graph.traversal`` for searches that are too small to need arrays."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ __all__ = ["shortest_path"]
 
 
 class _RunNetwork(Network):
-    """The steps of an expander, which count towards the steps of a run."""
+    """A network that reads relationships by an expander, and charges the work to the run."""
 
-    narrow_nodes_max = narrow_entries_max = 1 << 62  # the run's own limit ends a wide search
+    # Never switch to arrays: the run's step limit ends a search with a large frontier.
+    narrow_nodes_max = narrow_entries_max = 1 << 62
 
     def __init__(self, run: FunctionRun, expander: Expander) -> None:
         super().__init__(run.budget)

@@ -101,7 +101,7 @@ def _count_matches(g: Generator, plan: p.CountMatches, enclosing: Enclosing) -> 
 
 @contextmanager
 def _memoize(g: Generator, plan: p.Memoize, enclosing: Enclosing) -> Iterator[Row]:
-    """The few rows of a generated function's run need no memo."""
+    """Run the inner plan for each row. A generated function has too few rows to need a cache."""
     with (
         g.rows(plan.input, enclosing) as row,
         g.rows(plan.inner, Enclosing(row, enclosing.stops)) as found,
@@ -189,7 +189,7 @@ def _join_key(g: Generator, keys: tuple[Expression, ...], row: Row) -> str:
 
 
 def _key_of_equals(values: list[Any], work: Work) -> Any:
-    """A key that is equal where ``=`` is true; None for what does not even equal itself."""
+    """A hash key that is equal where ``=`` is true; None if the values contain null or NaN."""
     return group_key(values, work) if equals(values, values, work) else None
 
 

@@ -97,7 +97,7 @@ def _require(g: Generator, values: Sequence[Value]) -> None:
 
 
 def _names(g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], row: Row) -> str:
-    """The code of a tuple of labels: the ``fixed`` ones, and those that values give."""
+    """The code of a tuple of labels: the ``fixed`` ones, then the dynamic ones from ``given``."""
     more = [g.call(given_names, evaluate_boxed(g, name, row)) for name in given]
     return " + ".join([g.constant(fixed), *more])
 

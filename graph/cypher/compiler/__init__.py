@@ -1,4 +1,4 @@
-"""From a plan to operators: expressions compiled, columns of each node known.
+"""Compiles a plan to operators, with compiled expressions and known output columns.
 
 The compiler walks a plan from its argument upwards and keeps, beside each operator, the columns
 that it gives. An expression is compiled against the columns of its input, so that a plan that

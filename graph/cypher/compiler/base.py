@@ -1,4 +1,4 @@
-"""What compiling a plan node needs: the compiler, columns of inputs, expressions."""
+"""The ``Compiler`` class, with the helpers that the compilation of each plan node uses."""
 
 from __future__ import annotations
 
@@ -38,7 +38,10 @@ class Compiler:
         self.numbers = {id(node): number for number, node in enumerate(walk(plan))}
 
     def compile(self, plan: p.Plan, outer: Columns) -> tuple[Operator, Columns]:
-        """The operator of a node and the columns that it gives; ``outer``: the argument's."""
+        """Compile a plan node, and return its operator and its output columns.
+
+        ``outer`` has the columns of the argument, which is the rows that the plan starts with.
+        """
         operator: Operator
         if isinstance(plan, p.Argument):
             operator, columns = ArgumentOperator(), dict(outer)
@@ -61,7 +64,7 @@ class Compiler:
     def equated(
         self, left: Expression, right: Expression, left_columns: Columns, right_columns: Columns
     ) -> tuple[Compiled, Compiled]:
-        """Two expressions, over columns of their own, that are compared for equality."""
+        """Compile both operands of an equality test, each against its own columns."""
         scopes = Scope(left_columns, self.functions), Scope(right_columns, self.functions)
         return compile_equated(left, right, *scopes)
 
@@ -74,5 +77,6 @@ class Compiler:
         return tuple((name, self.expression(e, columns)) for name, e in items)
 
 
-# From a plan node and the columns of the argument to its operator and the columns that it gives.
+# The function that compiles each type of plan node. It takes the compiler, the node and the columns
+# of the argument, and returns the operator and its output columns.
 Methods = dict[type, Callable[[Compiler, Any, Columns], tuple[Operator, Columns]]]

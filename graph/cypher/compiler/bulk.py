@@ -1,7 +1,7 @@
-"""Whether the input of an aggregation or a sort may come in larger chunks than others.
+"""Decides whether the input of an aggregation or a sort may use larger chunks than usual.
 
-It may if it has many rows, and makes no list, map or path for each of them. The memory of a chunk
-then follows its number of rows.
+The input must have many rows, and must not build a list, map or path for each row. The memory of a
+chunk is then proportional to its number of rows.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _HEAVY_FUNCTIONS = frozenset(("keys", "properties", "range", "replace", "split")
 
 
 def bulk_keys(plan: p.Plan) -> tuple[str, ...] | None:
-    """The property keys that a plan reads, or None if its chunks must not be larger."""
+    """The property keys that a plan reads, or None if the plan must keep the usual chunk size."""
     if all(step.rows <= 2 * CHUNK_ROWS for step in steps(plan)):
         return None
     if any(map(_is_heavy, descendants(plan))):

@@ -37,9 +37,10 @@ _METHODS: Methods = {
 def compile_plan(
     plan: Plan, procedures: Procedures, functions: Functions, columns: Columns | None = None
 ) -> Operator:
-    """The operators of a plan.
+    """Compile a plan, and return its root operator.
 
-    ``functions``: besides the built-in ones. ``columns``: of the rows that it begins with, if any.
+    ``functions`` are available in addition to the built-in functions. ``columns`` describes the
+    rows that the plan starts with, if there are any.
     """
     return compile_with_columns(plan, procedures, functions, columns or {})[0]
 

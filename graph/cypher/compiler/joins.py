@@ -49,7 +49,7 @@ def _roll_up(compiler: Compiler, plan: p.RollUp, outer: Columns) -> tuple[Operat
 
 def _memoize(compiler: Compiler, plan: p.Memoize, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    # The inner plan reports a key that is not defined.
+    # Undefined keys are left out here. Compiling the inner plan raises the error for them.
     keys = {key: columns[key] for key in plan.keys if key in columns}
     inner, found = compiler.inner(plan.inner, keys, plan.row)
     added = {name: found[name] for name in plan.names}

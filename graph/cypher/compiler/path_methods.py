@@ -1,4 +1,4 @@
-"""Compiles the plan nodes that answer for many paths without listing them."""
+"""Compiles the plan nodes that compute a result over many paths without enumerating the paths."""
 
 from __future__ import annotations
 

@@ -109,7 +109,7 @@ def _recovery(compiler: Compiler, plan: p.FallibleStep, columns: Columns) -> Ste
 def step_value(
     compiler: Compiler, expression: Expression | None, columns: Columns
 ) -> StepValue | None:
-    """Compile the test or the weight of a step."""
+    """Compile a predicate or a weight that a path search evaluates for each relationship."""
     if expression is None:
         return None
     free = free_variables(expression)

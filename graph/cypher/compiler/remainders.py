@@ -1,4 +1,8 @@
-"""Compiles the remainder of a pattern (``planner/matching/remainders.py``) on first use."""
+"""Compiles the remainder of a pattern on first use.
+
+The remainder is the part of the pattern that is still unmatched at a plan step. It is needed when
+an expression fails at that step (``planner/matching/remainders.py``).
+"""
 
 from __future__ import annotations
 
@@ -25,12 +29,15 @@ _PLANS = {
     RemainderQuery.CHECKED_PATHS: RemainderPlanner.checked_paths,
 }
 _ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
-# Inputs share a plan if their numbers of rows differ by less than about 2 ** _SIZE_BITS.
+# Inputs share a plan if their row counts differ by a factor of less than about 2 ** _SIZE_BITS.
 _SIZE_BITS = 5
 
 
 def remainder_check(compiler: Compiler, step: p.FallibleStep) -> RemainderCheck | None:
-    """The check for a step's errors; None if the step has no remainder."""
+    """Build the check of whether a row that fails at ``step`` matches the rest of the pattern.
+
+    Returns None if the step has no remainder.
+    """
     if not isinstance(remainder := step.remainder, PatternRemainder):
         return None
     operators: dict[Hashable, Operator] = {}  # threads at worst compile a plan twice
@@ -52,7 +59,7 @@ def remainder_check(compiler: Compiler, step: p.FallibleStep) -> RemainderCheck 
 
 
 def rejecting_test(step: p.FallibleStep) -> Expression | None:
-    """The test of a search's steps, in a form that rejects a step for which it fails."""
+    """A path search's predicate on each hop, in a form that rejects the hop on an error."""
     if not isinstance(remainder := step.remainder, PatternRemainder) or remainder.steps is None:
         return None
     return remainder.steps.applied(failure_passes=False).test
@@ -61,7 +68,10 @@ def rejecting_test(step: p.FallibleStep) -> Expression | None:
 def guarded_input(
     compiler: Compiler, step: p.FallibleStep, outer: Columns
 ) -> tuple[Operator, Columns]:
-    """Compile a step's input, without the rows whose keys fail and that cannot match anyway."""
+    """Compile a step's input, with a guard against errors in the step's lookup keys.
+
+    The guard drops a row whose key raises an error if the row cannot match the pattern anyway.
+    """
     source, columns = compiler.compile(step.input, outer)
     remainder = step.remainder
     if not isinstance(remainder, PatternRemainder) or not (remainder.keys or remainder.labels):

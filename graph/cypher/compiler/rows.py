@@ -92,7 +92,8 @@ def _aggregation(
 
     def arguments(given: tuple[Expression, ...]) -> tuple[Compiled, ...]:
         made = tuple(compiler.expression(argument, columns) for argument in given)
-        # min(n.age), max(n.age): the column is read once.
+        # Aggregates of one property, as in min(n.age), max(n.age), share the compiled argument, so
+        # that the property is read once.
         plain = all(isinstance(a, Property) and isinstance(a.subject, Variable) for a in given)
         return known.setdefault(given, made) if plain else made
 
@@ -113,7 +114,10 @@ def _aggregation(
 def _subject(
     plan: p.Aggregation, keys: tuple[tuple[str, Compiled], ...], columns: Columns
 ) -> str | None:
-    """The entity from which all keys are computed, unless the keys are just that variable."""
+    """The node or relationship variable from which all grouping keys are computed.
+
+    Returns None if there is no single such variable, or if the keys are just the variable itself.
+    """
     values = tuple(value for _, value in plan.keys)
     names = free_variables(values)
     if len(names) != 1 or all(isinstance(value, Variable) for value in values):
@@ -176,7 +180,7 @@ def _procedure_call(
 
 
 def _kinds(items: tuple[tuple[str, Expression], ...], columns: Columns) -> Columns:
-    """Static kinds of projected columns: those of variables that are passed on."""
+    """The static kind of each projected column. It is known only if the item is a variable."""
     return {name: columns.get(e.name) if isinstance(e, Variable) else None for name, e in items}
 
 

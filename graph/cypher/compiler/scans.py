@@ -1,4 +1,4 @@
-"""Compiles the plan nodes of scans and index lookups, and those that divide them."""
+"""Compiles the plan nodes for scans, index lookups and the parallel execution of scans."""
 
 from __future__ import annotations
 

@@ -24,7 +24,7 @@ def _properties(
     if properties is None:
         return PropertySource()
     if isinstance(properties, MapLiteral):
-        # Of a repeated key the last value counts.
+        # If a key is repeated, its last value wins.
         items = dict(properties.items)
         return PropertySource(compiler.items(tuple(items.items()), columns))
     return PropertySource(whole=compiler.expression(properties, columns))

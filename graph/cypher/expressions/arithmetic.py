@@ -145,7 +145,7 @@ def _calculated(
 
 
 def _appended(operator: str, left: Vector, right: Vector, length: int) -> ListVector | None:
-    """A column of lists joined with lists, or with elements; None for other operands."""
+    """Concatenate a column of lists with lists or single elements; None for other operands."""
     if operator not in ("+", "||") or (type(left) is Vector and length < NESTED_ROWS_MIN):
         return None
     sides = repeat(left, length), repeat(right, length)
@@ -170,7 +170,10 @@ def _joined(operator: str, left: Vector, right: Vector, length: int) -> Vector |
 
 
 def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
-    """Concatenate each pair of codes once, if both sides are constants or have few strings."""
+    """Concatenate dictionary-encoded strings, once for each distinct pair of codes.
+
+    Returns None unless each side is a constant or has a small dictionary.
+    """
     pairs, count = np.zeros(length, np.int64), 1
     for side in (left, right):
         if isinstance(side, TextVector):

@@ -1,7 +1,8 @@
 """Leaves and access: literals, parameters, variables, properties, labels, IS NULL.
 
-Access to a property of a NODE or RELATIONSHIP vector is one gather from the store for the whole
-chunk. Columns of maps and dates have their fields. Anything else goes row by row.
+Reading a property of a NODE or RELATIONSHIP vector is one gather from the store for the whole
+chunk. The fields of maps and dates are also read for a whole column at once. Other values are
+handled row by row.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ __all__ = [
 
 
 def repeat(vector: Vector, length: int) -> Vector:
-    """A vector of length 1 as one of ``length`` rows; others unchanged."""
+    """Broadcast a vector of length 1 to ``length`` rows. A full-length vector is unchanged."""
     if len(vector) == length:
         return vector
     assert len(vector) == 1, "only a constant may be repeated"
@@ -107,9 +108,10 @@ class ParameterNode(Compiled):
 
 
 class ConstantFold(Compiled):
-    """An operation on constants alone: computed once per run, and not before a row asks.
+    """Caches an operation on constants for the run. It is computed when the first row needs it.
 
-    It is computed each time if its parameters hold entities, as in triggers and inner statements.
+    The value is recomputed each time if its parameters hold entities, as they can in triggers and
+    inner statements.
     """
 
     __slots__ = ("inner",)
@@ -195,7 +197,7 @@ def has_nulls(vector: Vector) -> bool:
     """Whether any element is null."""
     if vector.kind < Kind.STRING:
         return vector.valid is not None and not vector.valid.all()
-    if type(vector) is not Vector:  # it has not made its objects yet
+    if type(vector) is not Vector:  # a subclass can find its nulls without creating Python objects
         return bool(vector.null_mask().any())
     if vector.kind is Kind.STRING:
         return None in vector.data.tolist()
@@ -203,7 +205,7 @@ def has_nulls(vector: Vector) -> bool:
 
 
 def check_alive(subject: Vector, concerned: BoolArray, context: Context) -> None:
-    """Raise if an entity of ``subject``, in a row concerned, has been deleted."""
+    """Raise if ``subject`` holds a deleted entity in a row that the mask ``concerned`` selects."""
     if subject.valid is not None:
         concerned = concerned & subject.valid
     ids: IntArray = subject.data[concerned]
@@ -232,7 +234,7 @@ def property_of(value: Any, key: str, context: Context) -> Any:
         if stored is None and context.check_deleted:
             check_alive(tighten([value]), np.ones(1, np.bool_), context)
         return stored
-    if isinstance(value, Node | Relationship):  # a virtual one
+    if isinstance(value, Node | Relationship):  # a virtual entity, which is not stored
         return value.properties.get(key)
     if semantics.is_temporal(value):
         found = values.component(value, key)
@@ -257,7 +259,7 @@ def _point_component(point: Point, key: str) -> Any:
 
 
 class HasLabelsNode(Compiled):
-    """``n:A:B``: all labels of a node; the type of a relationship."""
+    """Evaluates ``n:A:B``: whether a node has all the labels, or a relationship has the type."""
 
     __slots__ = ("labels", "subject")
 
@@ -289,7 +291,7 @@ class HasLabelsNode(Compiled):
             return set(self.labels) <= set(context.root.labels_of(value.id))
         if isinstance(value, RelationshipRef):
             return {type_names(np.array([value.id]), context)[0]} == set(self.labels)
-        if isinstance(value, Node | Relationship):  # a virtual one
+        if isinstance(value, Node | Relationship):  # a virtual entity, which is not stored
             return set(self.labels) <= set(
                 value.labels if isinstance(value, Node) else [value.type]
             )

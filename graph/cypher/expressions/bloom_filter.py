@@ -23,7 +23,11 @@ _HASHED_KINDS = (Kind.INT, Kind.NODE, Kind.RELATIONSHIP)
 
 
 class BloomFilter:
-    """Filters only values with the same keys and kinds as all members, since 1 equals 1.0."""
+    """Rejects (list number, value) pairs that were certainly not added.
+
+    Values are rejected only if they have the same map keys and kinds as all members. Otherwise
+    equal values, such as 1 and 1.0, could have different hashes.
+    """
 
     __slots__ = ("_bits", "_forms", "_is_used")
 

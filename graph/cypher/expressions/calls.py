@@ -1,4 +1,7 @@
-"""Calls of built-in functions: null rule, vector form where there is one, else row by row."""
+"""Evaluates function calls: vectorized if the function has such a form, and else row by row.
+
+A null argument gives a null result, unless the function handles nulls itself.
+"""
 
 from __future__ import annotations
 
@@ -31,9 +34,11 @@ class CallNode(Compiled):
         super().__init__(*arguments, volatile=function.volatile)
         self.function = function
         self.arguments = tuple(arguments)
-        # Whether each row takes steps in Python, so that it pays to find equal arguments.
+        # Whether the function runs Python code for each row. It then pays to call the function only
+        # once for each distinct argument.
         self.is_costly = isinstance(function.vector, PlainLists | None)
-        # The place of the one argument on which the result depends, if there is only one.
+        # ``varying`` is the position of the only argument that is not constant. It is None if there
+        # is no single such argument, or if the result depends on more than the arguments.
         places = [place for place, each in enumerate(arguments) if not each.constant]
         is_pure = not function.volatile and function.reads != "graph"
         self.varying = places[0] if is_pure and len(places) == 1 else None
@@ -50,7 +55,7 @@ class CallNode(Compiled):
         return without_operands(results, lent, context)
 
     def _of_texts(self, texts: TextVector, vectors: list[Vector], context: Context) -> Vector:
-        """The results for strings that come as codes; the other arguments are constants."""
+        """Call the function on dictionary-encoded strings. The other arguments are constants."""
         case = CASES.get(self.function.implementation)
         if case is not None and (converted := in_case(texts, case)) is not None:
             return converted
@@ -97,7 +102,10 @@ class CallNode(Compiled):
 
 
 def _repeated(vector: Vector) -> tuple[Vector, IntArray] | None:
-    """The distinct values among integers or dates of a short range, and each row's place there."""
+    """The distinct values of a vector, and for each row the position of its value among them.
+
+    Returns None unless the vector holds many integers or dates from a narrow range.
+    """
     if len(vector) < CODED_ROWS_MIN:
         return None
     if isinstance(vector, TemporalVector) and vector.type is TemporalType.DATE:

@@ -97,7 +97,7 @@ def properties_of(value: Any, context: Context) -> dict[str, Any] | None:
     """
     if value is None or isinstance(value, dict):
         return value
-    if isinstance(value, Node | Relationship):  # a virtual one
+    if isinstance(value, Node | Relationship):  # a virtual entity, which is not stored
         return dict(value.properties)
     if isinstance(value, NodeRef):
         properties = context.root.node_properties
@@ -115,12 +115,15 @@ def properties_of(value: Any, context: Context) -> dict[str, Any] | None:
 
 
 def property_columns(entities: Vector, context: Context) -> dict[str, Vector] | None:
-    """All properties of many entities by key; None unless each has the same keys and is small."""
+    """Read all properties of many entities, as one vector per key.
+
+    Returns None unless all entities have the same few keys, and the values are small.
+    """
     root, of_nodes = context.root, entities.kind is Kind.NODE
     if entities.kind not in (Kind.NODE, Kind.RELATIONSHIP) or entities.null_mask().any():
         return None
     ids = distinct_codes(entities.data)[0]
-    for some in (ids[:NESTED_ROWS_MIN], ids):  # the first few mostly show that keys differ
+    for some in (ids[:NESTED_ROWS_MIN], ids):  # a small sample usually shows if the keys differ
         held = dict(islice(root.keys_held(some, of_nodes=of_nodes), VECTORS_MAX + 1))
         if len(held) > VECTORS_MAX or {*map(len, held.values())} != {len(some)}:
             return None
@@ -177,8 +180,10 @@ class MapProjectionNode(Compiled):
 
 
 class IndexNode(Compiled):
-    """``subject[index]``: an element of a list (negative from the end), a value of a map, a
-    property."""
+    """Evaluates ``subject[index]``: an element of a list, a value of a map, or a property.
+
+    A negative index counts from the end of the list.
+    """
 
     __slots__ = ("index", "subject")
 
@@ -212,7 +217,8 @@ def _indexed(subject: Vector, index: Vector, length: int) -> Vector | None:
             return repeat(subject.get(key), length)
         if isinstance(subject, TupleVector) and type(key) is int and -width <= key < width:
             return repeat(subject.field(key), length)
-    if len(subject) == 1 and len(index) >= NESTED_ROWS_MIN:  # a table in which rows look values up
+    # The subject is one constant map or list, which all rows use as a lookup table.
+    if len(subject) == 1 and len(index) >= NESTED_ROWS_MIN:
         (table,) = boxed(subject)
         if type(table) is dict and index.kind is Kind.STRING:
             return tighten([*map(table.get, index.data.tolist())])
@@ -302,7 +308,7 @@ def slice_of(value: Any, start: Any, stop: Any) -> list[Any] | None:
 
 
 def _end(value: Any) -> int | None:
-    """An end of a slice: a Float without its fraction, since JavaScript's numbers are Floats."""
+    """Convert a slice bound. A Float is truncated, because JavaScript sends numbers as Floats."""
     if value is OPEN_END:
         return None
     if type(value) is not int and (type(value) is not float or not math.isfinite(value)):

@@ -1,4 +1,4 @@
-"""Values that are compared with ``elementId(x)``, as the numbers of nodes or relationships."""
+"""Converts the values that are compared with ``elementId(x)`` to numeric entity ids."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _NOBODY = -1
 
 
 class NumbersAsked(Compiled):
-    """Converts element ids, also in lists, to numbers; -1 for those that name nothing here."""
+    """Converts element ids, also in lists, to numbers; -1 if not valid for this database."""
 
     __slots__ = ("inner", "kind")
 

@@ -117,7 +117,10 @@ def compile_expression(expression: syntax.Expression, scope: Scope) -> Compiled:
 
 
 def _once_per_run(node: Compiled, expression: syntax.Expression, scope: Scope) -> Compiled:
-    """Wrap an expression that binds variables, if it reads nothing but them and parameters."""
+    """Cache an expression for the run if it reads only parameters and variables that it binds.
+
+    An example is ``[x IN $list | x + 1]``.
+    """
     if node.volatile or variables_in(expression):
         return node
     for part in walk(expression):
@@ -237,7 +240,7 @@ def compile_equated(
 
 
 def _element_id_of(expression: syntax.Expression, scope: Scope) -> Kind | None:
-    """Of ``elementId(x)``: whether x is a node or a relationship, if that is known."""
+    """The kind of ``x`` if the expression is ``elementId(x)`` and the kind is known; else None."""
     if not is_element_id(expression):
         return None
     subject = expression.arguments[0]
@@ -254,7 +257,10 @@ def is_element_id(expression: syntax.Expression) -> TypeGuard[syntax.FunctionCal
 
 
 def _either_form(expression: syntax.Binary, scope: Scope) -> Compiled:
-    """``elementId(x) = value`` or ``IN`` where x may be a node or a relationship: both forms."""
+    """Compile ``=``, ``<>`` or ``IN`` on ``elementId(x)`` when the kind of ``x`` is unknown.
+
+    The value is compared with both the current element id and its old form, ``toString(id(x))``.
+    """
     assert isinstance(expression.left, syntax.FunctionCall)
     number = replace(expression.left, name="id")
     old = compile_expression(replace(expression.left, name="toString", arguments=(number,)), scope)
@@ -360,7 +366,7 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
 
 
 def _lookup(test: syntax.Quantifier) -> syntax.Expression | None:
-    """Rewrite a quantifier with IN, if its operands are safe to evaluate twice."""
+    """Rewrite a quantifier as an IN test, if its operands are safe to evaluate twice."""
     found, plain = as_membership(test), {syntax.Parameter, syntax.Property, syntax.Variable}
     if found is None or not {*map(type, (*walk(test.source), *walk(found.left)))} <= plain:
         return None
@@ -408,7 +414,8 @@ def _call(expression: syntax.FunctionCall, scope: Scope) -> Compiled:
     return CallNode(function, arguments)
 
 
-# Worth computing once for all elements of a list (``OncePerRow``).
+# In a loop over a list, an expression of these types that does not use the loop variable is
+# computed once for the whole list (``OncePerRow``).
 _COSTLY = (syntax.FunctionCall, syntax.ListComprehension, syntax.Quantifier, syntax.Reduce)
 
 _COMPILERS: dict[type, Callable[[Any, Scope], Compiled]] = {

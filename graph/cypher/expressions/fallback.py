@@ -1,8 +1,9 @@
 """Evaluates a second expression for the rows for which a first one fails.
 
-An expression fails for a whole chunk, so the failing rows must then be searched for. The search
-begins with the innermost operands. The usual cause is an operand of the wrong type, and one type
-error then decides all rows whose operands have those types. Other errors are found by splitting.
+An error aborts the evaluation of a whole chunk, so the failing rows must then be searched for. The
+search begins with the innermost operands. The usual cause is an operand of the wrong type. One type
+error then shows that all rows with the same operand types fail. The rows that cause other errors
+are found by splitting the chunk repeatedly.
 """
 
 from __future__ import annotations
@@ -195,7 +196,7 @@ class _FallibleExpression:
 
 
 def _unconditional_operands(expression: s.Expression) -> list[s.Expression]:
-    """The operands that are evaluated for every row, so that their error is the expression's."""
+    """The operands that are always evaluated: if one fails, the whole expression fails."""
     match expression:
         case s.Fallback():
             return []

@@ -1,8 +1,8 @@
 """Label expressions over whole columns: ``n:A|B&!C``, ``r:!R``, ``n:$(names)``.
 
-A term is asked of a column of ids: every name is one gather from the store and the rest is logic on
-masks. Names that are values (``$(...)``) may differ from row to row; rows with the same names are
-asked together.
+A label expression is evaluated on a column of ids. Each label name needs one vectorized read from
+the store, and the operators combine the resulting masks. Dynamic names (``$(...)``) may differ from
+row to row. Rows with the same names are evaluated together.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def given_names(value: Any) -> tuple[str, ...]:
 
 
 def rows_by_names(values: Iterable[Any]) -> dict[tuple[str, ...], IntArray]:
-    """The rows that name the same labels or types, in order of their first row."""
+    """Group row numbers by the labels or types that their value names, in order of appearance."""
     rows: dict[tuple[str, ...], list[int]] = {}
     for row, value in enumerate(values):
         rows.setdefault(given_names(value), []).append(row)
@@ -247,7 +247,10 @@ def _has_names(
 
 
 def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | None, _EntityColumn]]:
-    """The nodes, relationships and virtual entities of a column, with their rows (None: all)."""
+    """Split a column into its nodes, its relationships and its virtual entities.
+
+    Each group is yielded with its row numbers, or with None if it covers all rows.
+    """
 
     def stored(kind: Kind, ids: IntArray) -> _EntityColumn:
         return (

@@ -61,9 +61,9 @@ __all__ = [
 ]
 
 PIECE_ROWS = CHUNK_ROWS
-# Sums of integers whose magnitudes add up to less than this cannot overflow on the way.
+# If the absolute values of some integers add up to less than this, no partial sum overflows.
 _SAFE_SUM = 2.0**62
-# Lists of this mean size are worth the search for the rows that share them.
+# From this mean list length on, it pays to find the rows that share the same list.
 _SHARED_SIZE_MIN = 8
 
 
@@ -74,7 +74,7 @@ def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, 
 
 
 def _lists(source: Compiled, chunk: Chunk, context: Context) -> ListVector:
-    """The lists to go through. A value that is no list is the only element of one."""
+    """Evaluate the lists to iterate over. A value that is not a list counts as ``[value]``."""
     values = source.operand(chunk, context)
     if len(values) == chunk.length:
         return as_lists(values)
@@ -84,7 +84,11 @@ def _lists(source: Compiled, chunk: Chunk, context: Context) -> ListVector:
 def _pieces(
     chunk: Chunk, lists: ListVector, names: frozenset[str], bound: str, context: Context
 ) -> Iterator[tuple[IntArray, Chunk]]:
-    """The row of each element, and a chunk with the bound variable, in pieces."""
+    """Flatten the lists, and yield their elements in batches.
+
+    A batch has the input row number of each element, and a chunk with one row per element. The
+    chunk has the element in the column ``bound``, and the outer columns ``names``.
+    """
     used = _used_columns(chunk, names, bound)
     for number, (rows, elements) in enumerate(lists.pieces(repeat(PIECE_ROWS))):
         if number:
@@ -95,7 +99,7 @@ def _pieces(
 
 
 def _made_bytes(vector: Vector) -> int:
-    """Estimate the memory that a vector takes beside the values that it was computed of."""
+    """Estimate a vector's own memory, without what it shares with the values it was made from."""
     if isinstance(vector, StructVector):
         return sum(map(_made_bytes, vector.fields))
     if isinstance(vector, ListVector) and isinstance(table := vector.table, FlatLists):
@@ -128,7 +132,7 @@ class OncePerRun(Compiled):
 
 
 class OncePerRow(Compiled):
-    """Evaluates a part of a comprehension that ignores the element, once for each row."""
+    """Evaluates a loop-invariant part of a comprehension once per row instead of per element."""
 
     __slots__ = ("inner", "names")
 
@@ -149,7 +153,10 @@ class OncePerRow(Compiled):
 
 
 class OncePerList(Compiled):
-    """Evaluates an expression once for the rows that share their lists and its other variables."""
+    """Evaluates an expression once for each group of rows in which its variables are identical.
+
+    Rows are grouped only if they share long lists.
+    """
 
     __slots__ = ("inner", "names")
 
@@ -181,7 +188,7 @@ def _has_shared_lists(vector: Vector) -> bool:
 
 
 def _identities(vector: Vector) -> Vector:
-    """Keys that are equal only where no expression can tell the values apart, as 0.0 from -0.0."""
+    """Grouping keys that are equal only for indistinguishable values. Even 0.0 and -0.0 differ."""
     if isinstance(vector, ListVector):
         return Vector(Kind.INT, vector.numbers, vector.present)
     if vector.kind is Kind.FLOAT:
@@ -360,7 +367,10 @@ class ReduceNode(Compiled):
         return done[0][1] if len(done) == 1 else scatter(done, chunk.length)
 
     def _step(self, step: Chunk, position: int, begun: int, context: Context) -> Vector:
-        """Compute the next totals, and release the memory lent for the old ones since ``begun``."""
+        """Compute the next values of the accumulator, and release the memory of the old values.
+
+        ``begun`` is the budget's ``lent_bytes`` at the start of the reduction.
+        """
         budget = context.budget
         lent = budget.lent_bytes
         totals = tightened(self.body.evaluate(step, context))

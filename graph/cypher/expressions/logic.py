@@ -88,7 +88,10 @@ def accepted_rows(vector: Vector) -> BoolArray:
 
 
 def is_value_error(error: GraphError) -> bool:
-    """Whether a row's values have caused an error. Limits and refusals end a statement at once."""
+    """Whether an error was caused by a row's values, and not by a limit or a missing right.
+
+    Any other error ends the statement at once.
+    """
     is_deleted = error.code == ENTITY_NOT_FOUND
     return is_deleted or isinstance(error, (CypherArgumentError, CypherTypeError))
 
@@ -96,8 +99,8 @@ def is_value_error(error: GraphError) -> bool:
 class JunctionNode(Compiled):
     """AND or OR of two or more operands.
 
-    AND is decided by false, OR by true; what is left is null if any operand was null, else the
-    other truth value.
+    One false operand makes AND false, and one true operand makes OR true. Otherwise the result is
+    null if any operand is null, and else true for AND and false for OR.
     """
 
     __slots__ = ("conjunction", "names", "operands")
@@ -151,7 +154,7 @@ class ChainNode(Compiled):
         length = chunk.length
         result = np.ones(length, dtype=np.bool_)
         unknown = np.zeros(length, dtype=np.bool_)
-        rows = np.arange(length)  # those that no comparison has found false so far
+        rows = np.arange(length)  # the rows for which no comparison has been false so far
         part = narrow(chunk, self.names)
         left = self.operands[0].evaluate(part, context)
         for operator, operand in zip(self.operators, self.operands[1:], strict=True):
@@ -200,7 +203,10 @@ class NotNode(Compiled):
 
 
 class TryNode(Compiled):
-    """An early test, which a filter repeats. If it fails for a value, the whole chunk passes."""
+    """Evaluates a predicate early, and lets the whole chunk pass if a value causes an error.
+
+    This is safe because a later filter evaluates the predicate again.
+    """
 
     __slots__ = ("test",)
 
@@ -218,8 +224,11 @@ class TryNode(Compiled):
 
 
 class CaseNode(Compiled):
-    """All forms of CASE. With a subject, conditions are values it is compared with; or, if
-    ``tests``, predicates that find its value in a column of their own."""
+    """Evaluates all forms of CASE.
+
+    With a subject, each WHEN has a value that is compared with the subject. If ``tests`` is set,
+    each WHEN is instead a predicate, which reads the subject from the column ``CASE_COLUMN``.
+    """
 
     __slots__ = ("branches", "names", "otherwise", "subject", "tests")
 
@@ -273,7 +282,7 @@ class CaseNode(Compiled):
 
 
 class CoalesceNode(Compiled):
-    """``coalesce(a, b, ...)``: the first that is not null; later ones only where needed."""
+    """Evaluates ``coalesce(a, b, ...)``. An argument is evaluated only for rows still null."""
 
     __slots__ = ("arguments", "names")
 

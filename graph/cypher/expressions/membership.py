@@ -1,4 +1,4 @@
-"""``value IN list``: by a set of a list's objects, or by columns (``membership_columns.py``)."""
+"""Evaluates ``value IN list`` with a hash set, or vectorized (``membership_columns.py``)."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ _COMPARED_MEMBERS_MAX = 24
 class MemberSet:
     """A list prepared for IN, as a set of group keys.
 
-    Equality and equivalence agree but for NaN and null. So only the lists and maps that hold one of
-    these go through ``equals``.
+    Comparing group keys gives the same result as ``=``, except for NaN and null. So only the lists
+    and maps that contain NaN or null are compared with ``equals``.
     """
 
     __slots__ = ("_check", "_integers", "_unhashed", "keys", "null", "others", "size")
@@ -46,7 +46,8 @@ class MemberSet:
         self.size = len(items)
         self.keys: set[Any] = set()
         self.others: list[Any] = []
-        self._unhashed: list[Any] | None = None  # of ``others``, once a list or map was asked for
+        # The members of ``others`` that are not in ``keys``; None until a list or map is looked up.
+        self._unhashed: list[Any] | None = None
         self.null = False
         self._integers: IntArray | None = None
         for item in items:
@@ -95,7 +96,7 @@ class MemberSet:
         """Enter the lists and maps in ``keys``, and return those that have to be compared."""
         try:
             check_size(self.others)
-        except LimitError:  # a comparison mostly reads far less of them
+        except LimitError:  # too large to hash, whereas a comparison usually stops early
             return self.others
         unhashed = []
         for item in self.others:
@@ -153,7 +154,7 @@ class MembershipNode(BinaryNode):
     def _are_members(
         self, values: list[Any], lists: list[Any], context: Context
     ) -> list[bool | None]:
-        """``value IN items`` for each row. A list that stands in row after row is hashed once."""
+        """Evaluate ``value IN items`` by row. A list that consecutive rows share is hashed once."""
         found: list[bool | None] = []
         before, members = context.cache.get((self, "latest"), (None, None))
         for piece in in_pieces(zip(values, lists, strict=True), context):
@@ -169,7 +170,7 @@ class MembershipNode(BinaryNode):
         return found
 
     def _by_codes(self, left: Vector, members: MemberSet, context: Context) -> Vector | None:
-        """IN for many integers, or strings that come as codes; None for other values."""
+        """Evaluate IN for many integers or dictionary-encoded strings; None for other values."""
         if is_coded(left):
             codes = text_codes(self, left, lambda: members.of_type(str), context)
             if codes is None:
@@ -235,6 +236,7 @@ def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -
         if equal:
             return True
         unknown = unknown or equal is None
-        if work.elements and check is not None:  # else only the count of elements ends the work
+        # Without a deadline check, the count runs on across items, as the only limit on the work.
+        if work.elements and check is not None:
             work.next_value()
     return None if unknown else False

@@ -1,9 +1,9 @@
 """``value IN list`` for whole columns.
 
 Short lists, and lists that few rows share, are compared with their row's value element by element.
-Others are hashed once: pairs of a list's number and an element are grouped, and a value is a member
-if its pair has the group of an element. Equality and equivalence agree but for null and NaN, so
-lists and maps that hold these are left to the form for single values.
+Other lists are hashed once, as pairs of (list number, element), and each row looks up its pair of
+(list number, value). Hashing gives the same result as ``=``, except for null and NaN. So lists and
+maps that contain null or NaN are evaluated row by row.
 """
 
 from __future__ import annotations
@@ -37,7 +37,8 @@ __all__ = ["members_by_columns"]
 _COMPARED_PER_ROW = 6
 # The memory of one pair in the tables of an index.
 _PAIR_BYTES = 40
-# An index is rebuilt once its pairs that were only probed outnumber its members by this margin.
+# A lookup adds its pair to the index even if the pair is not a member. The index is rebuilt once
+# these non-members outnumber the members by this margin.
 _STRANGERS_MAX = 1 << 17
 
 
@@ -69,7 +70,10 @@ def members_by_columns(
 
 
 def _lists(node: Compiled, right: Vector, length: int, context: Context) -> ListVector:
-    """The lists of all rows. Objects that the last chunk had as well keep their table."""
+    """Convert the right operand to a ``ListVector`` with one list for each row.
+
+    If the previous chunk had the same list objects, their table is reused, and so is its index.
+    """
     if type(right) is not Vector or right.kind is not Kind.OBJECT:
         return as_lists(repeat(right, length))
     values, places = distinct_objects(right.data)
@@ -94,7 +98,10 @@ def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
 
 
 class _EntityMask(NamedTuple):
-    """Whether each id from ``first_id`` on is a member. The first and the last are not."""
+    """A set of entities, in which ``mask[id - first_id]`` says whether ``id`` is a member.
+
+    The mask begins and ends with False, so that ids outside its range can be clipped.
+    """
 
     kind: Kind
     first_id: int
@@ -143,7 +150,7 @@ class _ElementIndex:
         self._members = 0
         self._entities: _EntityMask | None = None
         self._may_be_entities = np.count_nonzero(table.sizes) == 1
-        self._filter: BloomFilter | None = None  # once a list is entered
+        self._filter: BloomFilter | None = None  # created when the first list is added
         # The number of elements to compare directly before indexing any, since indexing costs more.
         self.credit = 2 * int(table.sizes.sum())
 
@@ -152,7 +159,10 @@ class _ElementIndex:
         return self._grouper.group_count > 2 * self._members + _STRANGERS_MAX
 
     def find_entities(self, values: Vector, lists: ListVector, context: Context) -> Vector | None:
-        """Like ``find``, if all rows have the same list of entities, whose ids lie close."""
+        """Like ``find``, but with a bitmap of ids.
+
+        Returns None unless all rows have the same list of entities, with ids in a narrow range.
+        """
         is_entity = values.kind in (Kind.NODE, Kind.RELATIONSHIP) and values.valid is None
         if not is_entity or len(values) < NESTED_ROWS_MIN or not lists.sizes.all():
             return None
@@ -206,7 +216,7 @@ class _ElementIndex:
 
 
 def _is_hashable(vector: Vector) -> bool:
-    """Whether it is known without objects that no value has a null or NaN within it."""
+    """Whether no value contains a null or NaN. False if finding out would need Python objects."""
     if not isinstance(vector, StructVector):
         return vector.kind is not Kind.OBJECT or isinstance(vector, TemporalVector)
     fields = vector.fields if vector.present is None else vector.take(vector.present).fields

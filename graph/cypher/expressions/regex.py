@@ -54,7 +54,7 @@ def matches_regex(text: Any, pattern: Any, deadline_check: Callable[[], None]) -
 
 
 def _strict_pattern(pattern: str) -> JavaPattern:
-    """Compile a pattern, and refuse a brace that begins no repeat, as Neo4j does."""
+    """Compile a pattern. Like Neo4j, refuse a ``{`` that does not begin a quantifier."""
     compiled = compile_pattern(pattern)
     if compiled.has_stray_brace:
         reason = (

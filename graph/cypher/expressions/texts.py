@@ -1,4 +1,4 @@
-"""Operations on strings that come as codes (``values/text_vector.py``).
+"""Operations on dictionary-encoded strings (``values/text_vector.py``).
 
 An operation whose other operands are constants is computed once for each distinct code, and its
 results are kept for the later chunks of the run, unless a write may change those constants.
@@ -32,7 +32,8 @@ Operation = Callable[[Vector], Vector]
 # Limits on one operation's cache for later chunks: results, and total characters of strings.
 _KEPT_MAX = 32_768
 _KEPT_CHARS_MAX = 1 << 20
-# The typical size of that cache, and the limit for all caches and code tables of a run.
+# The typical size of one operation's cache, and the limit for all caches and code tables of a run.
+# A code table is an array with one entry for each code of a dictionary.
 _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
 # The maximum number of entries in a code table, per row of the chunk.
 _PLACES_PER_ROW = 4_096
@@ -44,7 +45,7 @@ _FIRST_ROWS = 4_096
 
 
 def is_coded(vector: Vector) -> TypeGuard[TextVector]:
-    """Whether a vector has codes, and enough rows to gain by them."""
+    """Whether a vector is dictionary-encoded, and long enough for work on its codes to pay."""
     return type(vector) is TextVector and len(vector.codes) >= CODED_ROWS_MIN
 
 
@@ -56,7 +57,10 @@ def unless_null(passed: BoolArray, vector: TextVector) -> Vector:
 def text_codes(
     node: Compiled, vector: TextVector, texts: Callable[[], list[str]], context: Context
 ) -> IntArray | None:
-    """The ascending codes of an operation's constant strings; None if codes cannot tell."""
+    """Look up an operation's constant strings in the vector's dictionary; return sorted codes.
+
+    Returns None if comparing codes cannot replace comparing the strings.
+    """
     dictionary = vector.dictionary
     if not isinstance(dictionary, HeapTexts) or not dictionary.is_distinct:
         return None
@@ -88,12 +92,16 @@ def searched(
 
 
 def in_case(vector: TextVector, case: Callable[[str], str]) -> TextVector | None:
-    """Many short strings of the store in lower or upper case, without converting any yet."""
+    """Return a view of stored strings that lazily converts them to lower or upper case.
+
+    Returns None unless the dictionary is the store's, and has many short strings.
+    """
     dictionary = vector.dictionary
     if not isinstance(dictionary, HeapTexts) or dictionary.case is not None:
         return None
     heap = dictionary.heap
-    # Few strings are converted once. Long ones must be counted when they are made.
+    # With few distinct strings, the caller converts each one once. Long strings must be charged to
+    # the memory budget when they are created.
     if heap.count <= _FEW_TEXTS or heap.has_large or heap.size_bytes > LARGE_VALUE * heap.count:
         return None
     return TextVector(vector.codes, HeapTexts(heap, case))
@@ -102,7 +110,7 @@ def in_case(vector: TextVector, case: Callable[[str], str]) -> TextVector | None
 def for_each_text(
     node: Compiled, vector: TextVector, operation: Operation, context: Context
 ) -> Vector:
-    """Apply an operation, which depends on nothing but its string, to each distinct one."""
+    """Apply an operation once to each distinct string. It must depend only on the string."""
     if context.may_hold_entities(node.parameters):
         return _once_each(vector, operation)
     kept: _Results | None = context.cache.get((node, _Results))
@@ -122,7 +130,10 @@ def _is_small(node: Compiled, vector: TextVector, context: Context) -> bool:
 
 
 def _may_hold(node: Compiled, vector: TextVector, size_bytes: int, context: Context) -> bool:
-    """Whether an operation gets a table by code of this size, in place of its earlier one."""
+    """Reserve ``size_bytes`` for an operation's code table, or return False if that is too much.
+
+    The reservation replaces any earlier one of the same operation.
+    """
     held: dict[Compiled, int] = context.cache.setdefault(_may_hold, {})
     if vector.dictionary.code_count > _PLACES_PER_ROW * len(vector):
         return False
@@ -138,13 +149,14 @@ def _once_each(vector: TextVector, operation: Operation) -> Vector:
 
 
 class _Results:
-    """The results of one operation by code, while they are few, small and of one kind."""
+    """Caches an operation's results by string code while they are few, small and of one kind."""
 
     __slots__ = ("_chars", "_is_full", "_places", "_results", "_texts", "dictionary")
 
     def __init__(self, dictionary: Dictionary) -> None:
         self.dictionary = dictionary
-        self._places = np.zeros(0, dtype=np.int32)  # one more than the place in ``_results``
+        # For each code, its position in ``_results`` plus 1, or 0 if it is not cached.
+        self._places = np.zeros(0, dtype=np.int32)
         self._results: Vector | None = None
         self._texts, self._chars, self._is_full = TextList(), 0, False
 

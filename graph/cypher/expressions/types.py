@@ -1,4 +1,4 @@
-"""Predicates of a value alone: its type, its normal form of Unicode.
+"""Evaluates the predicates ``IS :: type`` and ``IS NORMALIZED``.
 
 The elements of a typed vector have one type, so one answer serves them all.
 """

@@ -57,7 +57,7 @@ class AccessUnionOperator(Operator):
         self.fallback_label = plan.fallback_label
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        # Each of many parts may find one row. The operators above should not run for each.
+        # Batch the results, or the operators above could run once for each part's single row.
         enough = execution.soon or execution.chunk_rows
         for chunk in self.input.stream(execution):
             waiting: list[IntArray] = []

@@ -107,7 +107,7 @@ class AggregationOperator(Operator):
                 if all(order.are_unique(single.grouper.pieces(place)[0]) for place in places):
                     yield from single.finish()
                     continue
-                deque(single.finish(), 0)  # which gives back their memory
+                deque(single.finish(), 0)  # discard the result, to release the groups' memory
             if order is not None and groups.count > _HELD_GROUPS:
                 cut = order.first_row_after(chunk, last_node)
                 if cut < chunk.length:
@@ -129,7 +129,7 @@ class AggregationOperator(Operator):
 
 
 class _Groups:
-    """Some groups of one run of an aggregation, with the states of its aggregates."""
+    """The unfinished groups of one run of an aggregation, with their aggregate states."""
 
     __slots__ = (
         "_by_entity",
@@ -213,7 +213,7 @@ class _Groups:
             self._by_entity = None
 
     def _defer(self, arguments: Chunk) -> None:
-        """Give up the table of keys. The states of its groups stay."""
+        """Start spilling: free the hash table of keys, but keep the aggregate states in memory."""
         budget, names = self._execution.budget, self._names
         pieces = deque(zip(*map(self.grouper.pieces, range(len(names))), strict=True))
         self._table.close()
@@ -237,7 +237,7 @@ class _Groups:
             self._table.close()
 
     def _finish_deferred(self, rows: Sorter, keys: Iterator[Chunk]) -> Iterator[Chunk]:
-        """Finish the groups that the table had, and then the others, a batch at a time."""
+        """Finish the groups that existed before spilling, and then the later groups in batches."""
         known = self.count
         for begins, chunk in batches(rows.drain(), ROW):
             numbers = chunk.columns[ROW].data
@@ -281,7 +281,7 @@ class _EntityGroups:
         self._highest = -1
 
     def groups(self, chunk: Chunk, grouped: Callable[[Chunk], IntArray]) -> IntArray:
-        """The group of each row. ``grouped`` gives those of the rows that have a new entity."""
+        """The group of each row. ``grouped`` computes the groups of entities not yet cached."""
         subject, before = chunk.columns[self._name], self._counter.count
         if chunk.length < _ENTITY_ROWS_MIN or not subject.typed or subject.valid is not None:
             return grouped(chunk)
@@ -336,7 +336,7 @@ def _counted(
 
 
 class DistinctOperator(Operator):
-    """The first of all rows that agree in some columns; gives these columns only."""
+    """Implements DISTINCT on the columns ``names``, and drops the other columns."""
 
     __slots__ = ("counted", "input", "names")
 

@@ -118,7 +118,7 @@ class KeepOrderOperator(Operator):
                 size = max(size, 2 * some.length) if 4 * rows < _ORDERED_ROWS_MAX else size
 
     def _ordered(self, execution: Execution, chunk: Chunk) -> Iterable[Chunk] | None:
-        """The rows for a chunk; None if they are too many to be held."""
+        """Run the inner plan for a chunk and sort by input row; None if the buffer overflows."""
         if chunk.length == 1:
             return _inner(execution, self.inner, self.row, chunk)
         budget, held = execution.budget, []

@@ -71,7 +71,7 @@ class Execution:
     # The column that numbers the outer rows of an inner plan. Aggregation, DISTINCT, ORDER BY, SKIP
     # and LIMIT work separately for each outer row. None if there is a single outer row.
     partition: str | None = None
-    # Hidden columns that every row carries on: the partitions of this and of outer plans.
+    # The hidden columns that every operator must pass on: ``partition`` and those of outer plans.
     carried: tuple[str, ...] = ()
     # The number of rows after which a LIMIT or EXISTS above may stop the run. It is the size of the
     # first batch (``page_sizes``). 0 means that all rows are needed.
@@ -84,20 +84,21 @@ class Execution:
     part: tuple[Operator, int, int] | None = None
     # In a plan that runs in stages: the rows of the previous stage.
     previous: Sequence[Chunk] = ()
-    # While some walks are tried for each row of the argument: the relationships that its trails may
-    # use, as ascending ``relationship * argument.length + row``.
+    # Restricts trails to the relationships of some candidate walks, for each argument row. The
+    # allowed pairs are encoded as ``relationship * argument.length + row``, and sorted.
     within: IntArray | None = None
-    # The counts of patterns whose rows ascend by their first output (``ordered_groups.py``).
+    # The ``CountMatches`` operators whose rows are currently sorted by their first output node
+    # (``ordered_groups.py``).
     ascending: set[Operator] = field(default_factory=set)
 
     def ids_of(self, scan: Operator) -> tuple[int, int | None]:
-        """Where a scan begins, and the id before which it ends if it gives only a part."""
+        """The range of ids that a scan covers: (start, stop), or (0, None) if it is not divided."""
         if self.part is None or self.part[0] is not scan:
             return 0, None
         return self.part[1:]
 
     def shorter(self, maximum: int | None) -> int | None:
-        """The limit of a pattern, or that of this run if it is lower."""
+        """The lower of a pattern's ``maximum`` and this run's ``hops_max``. None means no limit."""
         if self.hops_max is None or (maximum is not None and maximum <= self.hops_max):
             return maximum
         return self.hops_max
@@ -121,10 +122,10 @@ class Execution:
         )
 
     def limited(self, rows: int) -> Execution:
-        """The same run for an input of which ``rows`` rows may be enough; 0: all are needed."""
+        """The execution for an input that may stop after ``rows`` rows (0: read to the end)."""
         if rows == self.soon:
             return self
-        # By hand, since ``replace`` takes longer than a step of the query.
+        # The fields are copied by hand, because ``dataclasses.replace`` is too slow here.
         return Execution(
             self.context,
             self.budget,
@@ -144,10 +145,10 @@ class Execution:
         )
 
     def in_bulk(self, keys: tuple[str, ...] | None) -> Execution:
-        """The same run for an input of which all rows are needed, and none is passed on.
+        """The execution for an input that is consumed whole, as by an aggregation or a sort.
 
-        Its chunks are larger if the input holds only small values (``compiler/bulk.py``), given
-        that it reads no other properties than ``keys``. With None they stay as they are.
+        ``keys`` are the properties that the input reads (``compiler/bulk.py``). If all their values
+        are small, larger chunks are used. With None, the chunk size does not change.
         """
         is_light = keys is not None and all(map(self.context.root.has_short_values, keys))
         if is_light and self.chunk_rows == CHUNK_ROWS and self.budget.left_bytes > _BULK_BYTES_MIN:
@@ -155,7 +156,7 @@ class Execution:
         return self.limited(0)
 
     def alone(self) -> Execution:
-        """The same run for a plan that depends on no row."""
+        """The execution for an uncorrelated subplan, which depends on no outer row."""
         return replace(self, argument=ONE_ROW, partition=None, carried=(), within=None)
 
 
@@ -204,7 +205,7 @@ def _grown(rows: int, rows_max: int) -> Iterator[int]:
 
 
 def pages(count: int, sizes: Iterator[int]) -> Iterator[slice]:
-    """``count`` rows, cut into pieces of the next ``sizes``."""
+    """Yield slices that cover ``count`` rows, taking their lengths from ``sizes``."""
     start = 0
     while start < count:
         page = slice(start, start + next(sizes))
@@ -270,7 +271,7 @@ def pick(chunk: Chunk, rows: IntArray, added: dict[str, Vector]) -> Chunk:
 
 
 def entity_ids(vector: Vector, kind: Kind) -> tuple[IntArray, BoolArray | None]:
-    """Ids and validity of a column of nodes (or relationships), however it is held.
+    """The ids and the non-null mask of a column of entities, held as ids or as references.
 
     Raises:
         CypherTypeError: a value is something else.

@@ -21,9 +21,10 @@ __all__ = ["ProcedureCallOperator"]
 
 
 class ProcedureCallOperator(Operator):
-    """Input rows with the procedure's rows; without columns the input rows go on unchanged.
+    """Joins each input row with the rows that the procedure returns for it.
 
-    A procedure that writes runs for all rows, one after another, before any of them goes on.
+    A procedure without output columns passes the input rows on unchanged. A procedure that writes
+    is called for all input rows, in order, before any row is passed on.
     """
 
     __slots__ = ("arguments", "input", "procedure", "yields")

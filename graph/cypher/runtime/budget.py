@@ -5,14 +5,15 @@ which the statement must have ended, and may give a function that says whether i
 (client gone, leadership lost). Operators call ``check`` once for each chunk, and ``charge`` for
 what they hold beyond a chunk: hash tables, sort buffers, collected lists, results of writes.
 
-Expressions make values for one chunk, and most are small. Long strings and lists are counted as
-they are made (``lend``), since a chunk of them could fill the memory. The operator that evaluated
-the expression gives them back (``returned``) when its chunk has been passed on, unless somebody has
-charged for anything meanwhile: then the chunk may be held, and its values stay counted. All else
-that one operation makes for a chunk must fit beside them (``expect``).
+Expressions create values for one chunk, and most are small. Long strings and lists are counted as
+they are created (``lend``), since a chunk of them could fill the memory. The operator that
+evaluated the expression releases this *lent* memory (``returned``) after it has passed its chunk
+on. But if ``charge`` was called in between, a later operator may have kept the chunk, so its values
+stay counted. The other temporary memory of an operation is only checked against the limit
+(``expect``).
 
-A statement also draws on the memory of the whole server (``SharedMemory``). It reports what it
-holds in steps of a MiB, and now and then as it runs, so a small statement never does.
+A statement also draws on the memory of the whole server (``SharedMemory``). It reports its usage
+whenever that changes by a MiB, and periodically in a long run. A small statement never reports.
 """
 
 from __future__ import annotations
@@ -43,8 +44,8 @@ __all__ = [
 
 TIMED_OUT = "Neo.ClientError.Transaction.TransactionTimedOut"
 TERMINATED = "Neo.ClientError.Transaction.Terminated"
-# An object in a column: the pointer and a small Python object. An estimate on the low side for
-# long strings, which is why budgets must leave room.
+# The estimated size of an object in a column: a pointer and a small Python object. This is too low
+# for long strings, so budgets need some headroom.
 _OBJECT_BYTES = 64
 # A statement reports to the shared memory when its usage has changed by ``_REPORT_BYTES``, and at
 # every check once it has a loan or has made ``_REPORT_CHECKS`` checks.
@@ -81,25 +82,29 @@ class SharedMemory(Protocol):
 
 
 class StatementCaller(NamedTuple):
-    """Whom a statement runs for. Without a server, that is an administrator who has no name."""
+    """The user and the database that a statement runs for.
+
+    Without a server, the user is an unnamed administrator.
+    """
 
     user: str = ""
     administers: bool = True
     database: str = "neo4j"
     query: str = ""  # as the client has written it
-    # Takes the job that the statement has begun (``graph/gds/jobs.py``), and None at its end.
+    # Called with a job when the statement starts it (``graph/gds/jobs.py``), and with None when the
+    # job ends.
     show_job: Callable[[Any], None] = lambda job: None
-    base: Callable[[], Any] | None = None  # in a branch, gives the root that it began with
+    base: Callable[[], Any] | None = None  # in a branch, returns the root it was created from
     sees_schema: bool = True  # whether the user may list indexes and constraints
-    present: Any = None  # in a past state, the root that the database has now
+    present: Any = None  # when a past state is queried, the database's current root
     # If the database keeps its past, gives the rows of ``rayft.past.states``.
     states: Callable[[], Iterator[tuple[Any, ...]]] | None = None
-    identity: str = ""  # what stands for the user as an owner, if that is not the name
-    name_of: Callable[[str], str] = str  # gives the present name of an owner
-    has_token: bool = False  # the user has logged on with one, and is not stored
+    identity: str = ""  # the user's id as an owner, if it differs from the user name
+    name_of: Callable[[str], str] = str  # maps an owner's id to the current user name
+    has_token: bool = False  # whether the user logged on with a token and has no stored account
     aliases: tuple[str, ...] = ()  # the other names of the database
     metadata: dict[str, Any] | None = None  # in a trigger, of the transaction that has fired it
-    roles: tuple[str, ...] = ()  # the user's, without PUBLIC
+    roles: tuple[str, ...] = ()  # the user's roles, without PUBLIC
     # In a trigger that runs with its owner's rights: the caller of the triggering transaction.
     invoker: StatementCaller | None = None
 
@@ -107,13 +112,13 @@ class StatementCaller(NamedTuple):
 class QueryLimits(Struct, eq=False, frozen=True):
     """The resource limits and permissions of one statement."""
 
-    # Gives seconds that only grow (time.monotonic); None: no deadline.
+    # A monotonic clock in seconds, such as time.monotonic. With None there is no deadline.
     clock: Callable[[], float] | None = None
     # The instant, on ``clock``, at which the statement is stopped.
     deadline_s: float | None = None
     # True once the statement should stop for another reason.
     cancelled: Callable[[], bool] | None = None
-    # Held at one time by operators and by the rows of a write's result.
+    # The limit on the memory that operators and a write's result rows hold at one time.
     memory_bytes_max: int = 1 << 30
     # Rows in a chunk; smaller only in tests.
     chunk_rows: int = CHUNK_ROWS
@@ -122,13 +127,13 @@ class QueryLimits(Struct, eq=False, frozen=True):
     # The server's shared memory, and the key that identifies this statement's transaction there.
     memory: SharedMemory | None = None
     owner: object = None
-    # Told how many rows a step is about to work on at once. It may raise ``LimitError``.
+    # Called with the number of rows before an uninterruptible step. It may raise ``LimitError``.
     before_rows: Callable[[int], None] | None = None
     # Finds the caller by ``owner``, for the few procedures that ask.
     caller: Callable[[Any], StatementCaller] | None = None
     # What the user may see and change of the graph (``graph/restricted``); None: everything.
     restrictions: Restrictions | None = None
-    # Whether it may store maps and nested lists as property values.
+    # Whether the statement may store maps and nested lists as property values.
     nested_properties: bool = False
     # The workers for a parallel read (``division.py``). With None, reads run serially.
     workers: Workers | None = None
@@ -147,7 +152,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
 
 
 class Budget:
-    """The running account of one statement. Not shared between threads."""
+    """Tracks one statement's time and memory against its limits. Not shared between threads."""
 
     __slots__ = (
         "__weakref__",
@@ -195,9 +200,11 @@ class Budget:
         self.may_spill = self._disk is not None and self._disk_bytes_max > 0
         self.loan: Loan | None = None
         self.used_bytes = self._reported = self._written = self._checks = 0
-        self.advice = ""  # for the error at a limit, while an operator knows the likely cause
-        self.holdings = 0  # how often something was charged
-        self.lent_bytes = 0  # of all values that expressions have made
+        # The remedy to show if a limit is exceeded. An operator sets it while it knows the likely
+        # cause.
+        self.advice = ""
+        self.holdings = 0  # the number of calls of ``charge``
+        self.lent_bytes = 0  # the total that expressions have counted by ``lend``
         self.progress = 0.0  # the fraction of its work that the running algorithm has done
 
     @property
@@ -220,7 +227,7 @@ class Budget:
         return left if self._memory is None else min(left, self._memory.spare_bytes())
 
     def should_spill(self, needed_bytes: int, charged_bytes: int, share: float = 0.5) -> bool:
-        """Whether rows that need ``needed_bytes``, including ``charged_bytes``, should spill.
+        """Whether to spill rows that need ``needed_bytes``, of which ``charged_bytes`` are charged.
 
         They may use ``share`` of the available memory, or all of it if the disk has no room.
         """
@@ -316,7 +323,7 @@ class Budget:
 
     @contextmanager
     def nested(self) -> Iterator[QueryLimits]:
-        """The limits for a read within this statement, which counts its memory until it ends."""
+        """Yield the limits for a nested read, whose memory is charged here until the block ends."""
 
         def cancelled() -> bool:
             self.check()  # raises
@@ -372,7 +379,10 @@ class Budget:
         self._count(size_bytes)
 
     def keep(self, size_bytes: int, /) -> None:
-        """Like ``charge``, for memory that refers to nothing which was lent."""
+        """Like ``charge``, for memory that refers to no value that was counted by ``lend``.
+
+        Unlike ``charge``, it does not prevent ``returned`` from releasing lent memory.
+        """
         self._count(size_bytes)
 
     def lend(self, size_bytes: int, /) -> None:
@@ -413,7 +423,8 @@ class Budget:
     def free_last(self, values: object, /) -> None:
         """Keep ``values`` until the statement's rows are gone, or until the next call.
 
-        So ``values`` can free what it shares with the rows in its own way.
+        ``values`` then holds the last reference to the objects that it shares with the rows, and
+        controls how they are freed.
         """
         self._freed_last = values
 
@@ -432,7 +443,7 @@ class Budget:
 
 
 class _NestedMemory:
-    """A statement's budget as the shared memory, and the loan, of one read within it."""
+    """Charges a nested read's memory to the outer budget. It is ``SharedMemory`` and ``Loan``."""
 
     def __init__(self, outer: Budget) -> None:
         self.outer: Budget | None = outer  # None once the read has ended

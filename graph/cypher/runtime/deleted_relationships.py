@@ -1,8 +1,8 @@
 """What a statement still knows of relationships that it has deleted.
 
 openCypher lets a query ask for the type of a relationship after DELETE, and return the relationship
-itself, while its properties are gone. The root forgets at once, so the statement remembers: four
-arrays for each DELETE.
+itself, while its properties are gone. The store drops the relationship at once, so the statement
+keeps four arrays for each DELETE: ids, types, sources and targets.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ __all__ = ["DeletedRelationships"]
 
 
 class DeletedRelationships:
-    """Deleted relationships of one statement, and a source of entities that knows them."""
+    """Records a statement's deleted relationships, and reads entities including those."""
 
     __slots__ = ("_buried", "_known", "_root")
 

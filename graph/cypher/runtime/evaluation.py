@@ -75,7 +75,7 @@ _KEPT_COLUMNS = frozenset({CASE_COLUMN, ROW_COLUMN})
 LARGE_VALUE = 1_000
 # The initial and maximum number of rows between deadline checks. A single row needs no check.
 _FIRST_PIECE, _PIECE = 2, 256
-# Pieces of rows grow while they take less time than this.
+# A batch of rows between deadline checks grows while it takes less time than this.
 _PIECE_SECONDS = 0.004
 _NOTIFICATIONS_MAX = 10
 _Row = TypeVar("_Row")
@@ -152,7 +152,7 @@ class _NoBudget:
         """Count nothing."""
 
     def expect(self, size_bytes: int, /) -> None:
-        """Find room for anything."""
+        """Accept any allocation, because there is no limit."""
 
     def seconds(self) -> float:
         return 0.0
@@ -197,7 +197,7 @@ class Context:
     begun: Moment | None = None
     # Prepares a statement that runs within this one (``statements.prepared.Prepared``).
     prepare: Callable[[str, bool], Any] | None = None
-    # How many statements this one runs within.
+    # The nesting depth: the number of statements that enclose this one.
     nesting: int = 0
     # Notifications for the client.
     notifications: list[Notification] = field(default_factory=list)
@@ -205,7 +205,7 @@ class Context:
     refuses_float_sums: bool = False
 
     def virtual_ids(self) -> Iterator[int]:
-        """The ids that this run has left for virtual nodes and relationships."""
+        """The run's counter of unused ids for virtual nodes and relationships: -1, -2 and so on."""
         ids: Iterator[int] = self.cache.setdefault(Context.virtual_ids, count(-1, -1))
         return ids
 
@@ -265,9 +265,9 @@ class Scope:
 class Compiled:
     """A compiled expression. Immutable; one object serves all threads.
 
-    ``constant``: all rows have one value, as literals, parameters and what is computed of them
-    alone. ``volatile``: two evaluations may differ (``rand()``). ``parameters``: those that it
-    reads. If they hold entities, a write may change even a constant.
+    ``constant`` says that all rows have the same value: the expression uses only literals and
+    parameters. ``volatile`` says that two evaluations may differ (``rand()``). ``parameters`` names
+    the parameters that it reads. If they hold entities, a write may change even a constant.
     """
 
     __slots__ = ("constant", "parameters", "volatile")
@@ -319,7 +319,7 @@ def large_bytes(value: Any) -> int:
 
 
 def large_vector_bytes(vector: Vector) -> int:
-    """The sum of ``large_bytes`` over a vector, for which no list is made."""
+    """The sum of ``large_bytes`` over a vector, computed without materializing its lists."""
     if isinstance(vector, ListVector):
         return 8 * int(vector.sizes[vector.sizes > LARGE_VALUE].sum())
     if vector.typed or type(vector) is not Vector:
@@ -351,7 +351,7 @@ def counted(values: Iterable[Any], context: Context) -> list[Any]:
             if (cls is str or cls is list) and len(value) > LARGE_VALUE:
                 budget.lend(large_bytes(value))
             piece.append(value)
-        value = None  # or the last one would look shared
+        value = None  # drop this reference, or ``own_bytes`` would take the last value for shared
         if len(piece) == size or budget.lent_bytes > lent:
             made_bytes += own_bytes(piece)
             budget.expect(made_bytes - (budget.lent_bytes - lent))
@@ -377,10 +377,10 @@ def paced(rows: Iterable[_Row], context: Context) -> Iterator[_Row]:
 
 
 def _piece_sizes(context: Context) -> Iterator[int]:
-    """Yield how many rows come next, and look at the deadline after each piece.
+    """Yield batch sizes, and check the deadline after each batch.
 
-    A row may hold a list of millions, and then each takes long. So pieces grow only while they are
-    quick, and begin again with one row after a slow one.
+    A single row can take long, for example if it holds a list of millions of elements. So batches
+    grow only while they are quick, and restart at one row after a slow batch.
     """
     seconds = context.budget.seconds
     size = _FIRST_PIECE
@@ -442,7 +442,7 @@ def narrow(chunk: Chunk, names: frozenset[str]) -> Chunk:
 
 
 def scatter(pieces: Sequence[tuple[IntArray, Vector]], length: int) -> Vector:
-    """Put vectors computed for some rows each back in place; rows in no piece are null.
+    """Merge (row numbers, values) pairs into one vector. Rows that no pair covers are null.
 
     A vector may be a constant of length 1.
     """
@@ -472,7 +472,10 @@ def scatter(pieces: Sequence[tuple[IntArray, Vector]], length: int) -> Vector:
 
 
 def _scattered_texts(pieces: Sequence[tuple[IntArray, Vector]], length: int) -> Vector:
-    """Scatter strings. A few constants, as a CASE gives that sorts rows into classes, get codes."""
+    """``scatter`` for strings. The result is dictionary-encoded if every piece is a constant.
+
+    That is typical of a CASE that classifies rows.
+    """
     if length >= CODED_ROWS_MIN and all(len(vector) == 1 for _, vector in pieces):
         texts = TextList().add(Vector.concat([vector for _, vector in pieces]))
         codes = np.zeros(length, dtype=np.int64)

@@ -43,8 +43,9 @@ __all__ = ["Grouper", "RowGrouper", "first_rows", "value_counts"]
 _FIRST_ROWS = 512
 # The approximate bytes per group key: in tables of integers, and in a dictionary.
 _CODED_KEY_BYTES, _KEY_BYTES = 56, 120
-# Pairs are numbered like the cells of a table while that has few columns or few cells. Beyond that
-# the table has room for all codes at once.
+# A (group, code) pair is encoded as ``group * width + code``. The width grows with the number of
+# codes while it is at most ``_NARROW_WIDTH``, or while groups times width is at most
+# ``_SMALL_CELLS``. After that it is ``_FULL_WIDTH``, which is enough for any code.
 _NARROW_WIDTH, _SMALL_CELLS, _FULL_WIDTH = 8, 1 << 22, 1 << 31
 # The number of strings decoded in one batch. Other threads can run between batches.
 _DECODED_AT_ONCE = 16_384
@@ -54,7 +55,7 @@ _NO_CODES: IntArray = np.zeros(0, dtype=np.int64)
 
 
 def first_rows(groups: IntArray, before: int, after: int) -> IntArray:
-    """The first row of each of the groups from ``before`` to ``after``, which all have one."""
+    """The first row of each group in ``range(before, after)``. Each must occur in ``groups``."""
     count = after - before
     if len(groups) <= 8:
         listed = groups.tolist()
@@ -70,11 +71,10 @@ def first_rows(groups: IntArray, before: int, after: int) -> IntArray:
 
 
 class _PairCodes:
-    """Codes of pairs (group so far, code of the next key), as one integer each.
+    """Assigns a dense code to each pair of (group by the earlier keys, code of the next key).
 
-    Pairs are counted like the cells of a table with one column for each code, so that they are
-    small integers wherever there are few groups or few codes. While there is only one group, the
-    codes themselves stand for the pairs.
+    A pair is first encoded as ``group * width + code``, which is a small integer if there are few
+    groups or few codes. While there is only one group, the next key's codes are used unchanged.
     """
 
     __slots__ = ("_counter", "_pairs", "_width")
@@ -105,7 +105,7 @@ class _PairCodes:
 
 
 class _Texts:
-    """Numbers for the strings of one dictionary, by their codes."""
+    """Numbers the strings of one dictionary in order of appearance, without decoding them."""
 
     __slots__ = ("_codes", "_counter", "_dictionary")
 
@@ -137,7 +137,7 @@ class _Texts:
 
 
 class _Composites:
-    """Numbers for values of the form of ``model``, by the vectors that they consist of."""
+    """Numbers the distinct composite values that have the shape of ``model``, by their parts."""
 
     __slots__ = ("_met", "count", "model")
 
@@ -168,7 +168,7 @@ class _Composites:
 
 
 class _Temporals(_Composites):
-    """Numbers for temporal values of one type and one list of zones, by their order keys."""
+    """Numbers distinct temporal values by their sort keys. All share a type and a zone list."""
 
     __slots__ = ("_grouper", "_key_count")
 
@@ -187,7 +187,7 @@ class _Temporals(_Composites):
 
 
 class _Structs(_Composites):
-    """Numbers for maps, lists or paths of one shape, by their fields."""
+    """Numbers distinct maps, lists or paths of one shape, by grouping on their fields."""
 
     __slots__ = ("_grouper",)
 
@@ -205,7 +205,7 @@ class _Structs(_Composites):
 
 
 class _ListCodes(_Composites):
-    """Numbers for lists, by the bytes of the codes of their elements.
+    """Numbers distinct lists. A list's hash key is the codes of its elements, packed as bytes.
 
     A list is read once, however many rows and consecutive chunks have it.
     """
@@ -215,9 +215,10 @@ class _ListCodes(_Composites):
     def __init__(self, first: ListVector) -> None:
         super().__init__(first)
         self._elements, self._contents, self._seen = _Coder(), Codes(Counter()), Counter()
-        self._order = IntegerCodes(self._seen)  # numbers the contents by their first rows
+        self._order = IntegerCodes(self._seen)  # renumbers the lists in order of appearance
         self._table: ListTable | None = None
-        self._known = _NO_CODES  # for each list of that table: the code of its content plus 1, or 0
+        # For each list in ``_table``: its code plus 1, or 0 if not yet read.
+        self._known = _NO_CODES
 
     def takes(self, vector: Vector) -> bool:
         return isinstance(vector, ListVector)
@@ -240,19 +241,20 @@ class _ListCodes(_Composites):
 
 
 class _Coder:
-    """Codes of one key column.
+    """Assigns a dense integer code to each distinct value of one key column.
 
-    Strings of one dictionary, and dates, lists or maps of one form, are numbered by integers that
-    stand for them (``_source``). If nothing else has come and equal values have equal integers,
-    those numbers are the codes, and no object is made. Otherwise each new value is decoded and
-    entered in ``others``, and ``_decoded`` has its code there.
+    ``_source`` numbers the strings of one dictionary, or dates, lists or maps of one shape, without
+    creating Python objects. Its numbers serve as the codes while the column has had no other
+    values, and equal values get equal numbers. Otherwise each new value is decoded and entered in
+    ``others``, and ``_decoded`` maps the source's number to the code.
     """
 
     __slots__ = ("_counter", "_decoded", "_integers", "_source", "others")
 
     def __init__(self) -> None:
         self._counter = Counter()
-        self._integers: dict[Kind, IntegerCodes] = {}  # a FLOAT that is not whole, by its bits
+        # One table for each kind. A float that is not a whole number is keyed by its bits.
+        self._integers: dict[Kind, IntegerCodes] = {}
         self.others = Codes(self._counter)
         self._source: _Texts | _Composites | None = None
         self._decoded: IntArray | None = _NO_CODES
@@ -294,7 +296,10 @@ class _Coder:
         return self._objects(boxed(vector))
 
     def first_values(self, vector: Vector) -> Vector | None:
-        """The different values of the first rows, if these are integers or plain strings."""
+        """Assign codes for the first chunk, and return its distinct values.
+
+        Returns None unless the values are integers without nulls, or strings without a dictionary.
+        """
         is_integer = vector.kind is Kind.INT and vector.valid is None
         if not is_integer and (vector.kind is not Kind.STRING or isinstance(vector, TextVector)):
             return None
@@ -334,11 +339,14 @@ class _Coder:
         return self._decoded.take(numbers)
 
     def _was_distinct(self) -> bool:
-        """Whether the numbers are the codes, and a compaction has meanwhile made that wrong."""
+        """Whether the source's numbers serve as codes, but are no longer unique for each value.
+
+        A compaction of the string dictionary can cause this.
+        """
         return self._decoded is None and self._source is not None and not self._source.is_distinct
 
     def _decode_source(self) -> None:
-        """Enter the values that are known by their numbers alone, because others follow."""
+        """Decode the source's values into ``others``, before values of another form arrive."""
         assert self._source is not None
         numbers = iter(range(self.count))
         for values in self._source.values():
@@ -378,7 +386,7 @@ class _Coder:
             codes[rows] = self.others[key]
         if self.count - before < 2 or whole.all() or others.all():
             return codes
-        # Each table has counted its new values in turn, and not in the order of the rows.
+        # New codes were assigned table by table. Renumber them in order of first appearance.
         first, is_first = first_rows(codes, before, self.count), np.zeros(len(data), np.bool_)
         is_first[first], is_new = True, codes >= before
         codes[is_new] = is_first.cumsum().take(first).take(codes[is_new] - before) + (before - 1)
@@ -392,7 +400,7 @@ class _Coder:
         if valid is None or valid.all():
             return codes.assign(vector.data)
         first_null = int(valid.argmin())
-        if None not in self.others:  # the values before it have their codes first
+        if None not in self.others:  # the values before the first null get their codes first
             codes.assign(vector.data[:first_null])
         found = np.full(len(valid), self.others[None], dtype=np.int64)
         rows = np.flatnonzero(valid)
@@ -415,13 +423,14 @@ class _Coder:
 
 
 class Grouper:
-    """Group numbers for rows of keys; remembers the keys of each group, if it ``keeps_keys``."""
+    """Assigns a group number to each row by its keys. ``keeps_keys`` also stores the keys."""
 
     def __init__(
         self, key_count: int, budget: EvaluationBudget | None = None, *, keeps_keys: bool = True
     ) -> None:
         self._coders = [_Coder() for _ in range(key_count)]
-        self._stages = [_PairCodes() for _ in range(key_count - 1)]  # the second for the third key
+        # Stage ``i`` combines the groups by keys 0 to ``i`` with key ``i + 1``.
+        self._stages = [_PairCodes() for _ in range(key_count - 1)]
         self._pieces: list[list[Vector]] = [[] for _ in range(key_count)]
         self._keeps_keys = keeps_keys
         self._budget = budget

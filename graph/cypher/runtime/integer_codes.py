@@ -1,8 +1,9 @@
 """Small codes for 64-bit integers, counted in the order in which the integers first appear.
 
-A few integers are kept in a dictionary. Many have a *slot* each in a table of codes: the integer
-itself less a base where they lie close together, and else its place in a hash table with open
-addressing. All rows of a chunk probe that table together, so no row takes a step of Python.
+A few integers are kept in a dictionary. With many, each has a *slot* in an array of codes. If the
+integers lie close together, the slot is the integer minus a base. Otherwise the array is a hash
+table with open addressing. All rows of a chunk probe the table together, so no Python code runs per
+row.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Codes", "Counter", "IntegerCodes"]
 
-# A chunk with fewer rows does not pay for a table.
+# For a chunk with fewer rows, building an array costs more than using the dictionary.
 _TABLE_ROWS_MIN = 256
 # Integers index the table directly if their span is below the largest of: a fixed minimum, an
 # allowance per row seen (with a cap), and an allowance per distinct integer.
@@ -26,16 +27,18 @@ _SPAN_PER_ROW, _SPAN_BY_ROWS_MAX = 128, 1 << 22
 _SPAN_PER_INTEGER = 8
 # A new table is filled in batches of this size, which keeps temporary arrays small.
 _MOVED_AT_ONCE = 65_536
-# Marks an empty slot of a hash table. As a key it has the last slot, which no probe reaches.
+# Marks an empty slot of a hash table. If this integer itself occurs as a key, it gets a reserved
+# last slot, which probing never reaches.
 _EMPTY = -(2**63)
 # The constants of SplitMix64 (Steele, Lea and Flood 2014).
 _FIRST_FACTOR, _SECOND_FACTOR = np.uint64(0xBF58476D1CE4E5B9), np.uint64(0x94D049BB133111EB)
 
 
 class Counter:
-    """The number of codes that some tables have given out together.
+    """Counts the codes assigned by several tables that share one sequence of codes.
 
-    They refer to this and not to their owner, because a cycle would keep them after their query.
+    The tables refer to this object instead of their owner, because a reference cycle would keep
+    them in memory after the query.
     """
 
     __slots__ = ("count",)
@@ -70,12 +73,12 @@ class IntegerCodes:
     def __init__(self, counter: Counter) -> None:
         self._few = Codes(counter)  # empty while there is a table
         self._table: npt.NDArray[np.int32] | None = None  # by slot: the code plus 1, or else 0
-        self._keys: IntArray | None = None  # by slot, if the table is a hash table
+        self._keys: IntArray | None = None  # the integer in each slot; None unless hashing is used
         self._base = self._low = self._high = self._rows = self._size = 0
         self._singly = False
 
     def code(self, value: int) -> int:
-        """The code of one integer. From now on all are kept in the dictionary."""
+        """The code of one integer. This permanently switches from the array to the dictionary."""
         if not self._singly:
             self._singly = True
             if self._table is not None:

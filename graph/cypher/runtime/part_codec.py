@@ -1,9 +1,9 @@
-"""Plans and rows as plain values for MessagePack, so that a part can run in another process.
+"""Serializes plans and rows for MessagePack, so that another process can run part of a read.
 
-Nothing is unpickled. A plan is rebuilt from a closed list of frozen classes, and a column of
-numbers or ids travels as its array. Within values, a reference is an extension type, and so is
-whatever the store's own encoding has to describe, such as a date. Columns of dates, lists and maps
-keep their form, except for a server of release 0.5.0, which does not ask for that.
+Nothing is unpickled. A plan is rebuilt from a fixed list of frozen classes, and a column of numbers
+or ids is sent as its array. Within values, MessagePack extension types carry entity references, and
+values such as dates that need the store's own encoding. Columns of dates, lists and maps stay
+columnar if the receiver asks for that. A server of release 0.5.0 does not.
 """
 
 from __future__ import annotations
@@ -52,8 +52,9 @@ class _EncodedColumn(Struct, array_like=True):
     numbers: bytes = b""
     valid: bytes | None = None
     values: list[Any] = []
-    # "dates": bytes in ``numbers``, and their count in ``values``. "lists": the numbers, sizes
-    # and elements as ``children``. One of ``_STRUCTS``: the fields there, and keys in ``values``.
+    # The columnar layout, if any. With "dates", ``numbers`` has the encoded values and ``values``
+    # their count. With "lists", ``children`` has each row's list number, the list sizes and the
+    # elements. With a key of ``_STRUCTS``, ``children`` has the fields and ``values`` their keys.
     form: str = ""
     children: list[_EncodedColumn] = []
 
@@ -66,13 +67,13 @@ class PackedChunk(Struct, array_like=True):
 
 
 def pack_chunk(chunk: Chunk, *, as_columns: bool = False) -> PackedChunk:
-    """Raises ``GraphError`` if a value cannot be sent."""
+    """Encode a chunk. Raises ``GraphError`` if a value cannot be sent."""
     pack = _in_its_form if as_columns else _packed
     return PackedChunk(chunk.length, {name: pack(v) for name, v in chunk.columns.items()})
 
 
 def unpack_chunk(packed: PackedChunk) -> Chunk:
-    """Raises ``ValueError`` or ``CorruptionError`` if it is malformed."""
+    """Decode a chunk. Raises ``ValueError`` or ``CorruptionError`` if it is malformed."""
     columns = {name: _vector(column) for name, column in packed.columns.items()}
     for vector in columns.values():
         if {len(vector), len(vector if vector.valid is None else vector.valid)} != {packed.length}:
@@ -141,7 +142,7 @@ def _vector(column: _EncodedColumn) -> Vector:
 
 
 def pack_value(value: Any) -> Any:
-    """Raises ``GraphError`` if the value cannot be sent."""
+    """Encode a value. Raises ``GraphError`` if it cannot be sent."""
     return _packed_value(value, Work())
 
 
@@ -163,7 +164,7 @@ def _packed_value(value: Any, work: Work) -> Any:
 
 
 def unpack_value(packed: Any) -> Any:
-    """Raises ``CorruptionError`` if it is malformed."""
+    """Decode a value. Raises ``CorruptionError`` if it is malformed."""
     kind = type(packed)
     if kind is list:
         return [unpack_value(item) for item in packed]
@@ -178,7 +179,7 @@ def unpack_value(packed: Any) -> Any:
 
 
 def pack_tree(node: Any) -> Any:
-    """A plan or an expression. Raises ``GraphError`` if one of its literals cannot be sent."""
+    """Encode a plan or an expression. Raises ``GraphError`` if a literal cannot be sent."""
     kind = type(node)
     if kind is tuple:
         return [pack_tree(item) for item in node]
@@ -192,7 +193,10 @@ def pack_tree(node: Any) -> Any:
 
 
 def unpack_tree(packed: Any, classes: dict[str, type]) -> Any:
-    """Raises ``ValueError`` or ``CorruptionError`` if it is malformed, or of another version."""
+    """Decode a plan or an expression.
+
+    Raises ``ValueError`` or ``CorruptionError`` if it is malformed, or from another version.
+    """
     if type(packed) is list:
         return tuple(unpack_tree(item, classes) for item in packed)
     if type(packed) is not dict:
@@ -207,7 +211,7 @@ def unpack_tree(packed: Any, classes: dict[str, type]) -> Any:
 
 
 def classes_in(*packages: ModuleType) -> dict[str, type]:
-    """The classes that some packages hand on, for ``unpack_tree``."""
+    """The classes that the packages export, by name, for ``unpack_tree``."""
     found = (value for package in packages for value in vars(package).values())
     return {_class_name(kind): kind for kind in found if isinstance(kind, type)}
 

@@ -3,8 +3,8 @@
 A procedure takes values and gives rows. It reads the root and changes nothing, unless it says that
 it ``writes``. An engine may be given more of them than the built-in ones.
 
-Small ones give tuples (``run``). One whose result may be long gives chunks of typed columns
-(``compute``), and has the statement's budget to check on its way.
+A procedure with a small result returns tuples (``run``). One whose result may be large yields
+chunks of typed columns (``compute``), and checks the statement's budget as it runs.
 """
 
 from __future__ import annotations
@@ -65,16 +65,18 @@ class Call:
 class Procedure:
     """A procedure's signature, and exactly one of the functions ``run``, ``rows`` and ``compute``.
 
-    ``run(root, arguments)`` gives rows with one value for each of ``outputs``, and so does
-    ``rows(call, arguments)``, one after another, of which those for many calls go on together. It
-    checks its arguments and fills in defaults itself. ``compute(call,
-    arguments)`` gives chunks of any length whose columns are named as ``outputs``; it checks and
-    charges ``call.budget`` for what it does between two of them. Nodes and relationships are
-    vectors of ids there, and references (``references.py``) among the arguments.
+    ``run(root, arguments)`` returns rows with one value for each of ``outputs``.
 
-    ``inputs`` and ``outputs`` are (name, kind) pairs; kinds as in ``kinds.py``.
-    ``defaults`` are the values of the last inputs where a call leaves them out. One that ``writes``
-    is given with ``rows`` or ``compute``, and finds ``call.changes``.
+    ``rows(call, arguments)`` yields such rows one by one, and the rows of many calls are batched
+    into one chunk. It checks its arguments and fills in defaults itself.
+
+    ``compute(call, arguments)`` yields chunks of any length whose columns are named as ``outputs``.
+    It checks and charges ``call.budget`` for its work between two chunks. Nodes and relationships
+    are vectors of ids in the chunks, and references (``references.py``) in the arguments.
+
+    ``inputs`` and ``outputs`` are (name, kind) pairs, with the kinds of ``kinds.py``. ``defaults``
+    are the values of the last inputs if a call leaves them out. A procedure that ``writes`` must
+    use ``rows`` or ``compute``, and writes through ``call.changes``.
 
     ``right`` is what a user needs to call it, besides the right to write if it ``writes``. It is
     checked at each call, also in a statement that is a string (``graph/rights.py``).
@@ -90,9 +92,11 @@ class Procedure:
     description: str = ""
     writes: bool = False
     right: Right = Right.READ
-    only_catalog: bool = False  # it ``writes`` nothing but projections, which readers may do
-    runs_statements: bool = False  # so it may change whatever the arguments of its next call read
-    of_gateways: bool = False  # it needs a client's connection, so the engine refuses it
+    only_catalog: bool = False  # whether it writes only graph projections, which readers may do
+    # Whether it runs statements, which may change the data that its next call's arguments read.
+    runs_statements: bool = False
+    # Whether it needs a client's connection, so that only a gateway can run it.
+    of_gateways: bool = False
 
     @cached_property
     def columns(self) -> tuple[str, ...]:

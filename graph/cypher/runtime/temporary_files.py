@@ -1,6 +1,6 @@
-"""Temporary files, as the engine sees them. It opens none itself: its caller passes them in.
+"""The interface to temporary files. The engine opens no files itself: its caller provides them.
 
-A statement counts what its files hold, and closes those that are left when it ends.
+A statement tracks the size of its files, and closes the remaining ones when it ends.
 """
 
 from __future__ import annotations

@@ -88,7 +88,7 @@ def _mismatch(verb: str, a: Any, b: Any) -> CypherTypeError:
     )
 
 
-# Not their subclasses: a Duration and a Point are tuples in Python.
+# Compared by exact type, because Duration and Point are subclasses of tuple.
 _LISTS = (list, tuple)
 
 
@@ -274,7 +274,7 @@ def negate(value: Any) -> Any:
     if type(value) is int:
         return check_int(-value)
     if type(value) is float:
-        return 0.0 - value  # 0.0 for 0.0
+        return 0.0 - value  # unlike ``-value``, this does not turn 0.0 into -0.0
     if isinstance(value, Duration):
         return arithmetic.negative(value)
     raise CypherTypeError(f"Cannot negate a {semantics.type_name(value)}: give a number.")

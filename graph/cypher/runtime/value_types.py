@@ -118,7 +118,10 @@ def type_of(value: Any, work: Work | None = None) -> TypeName:
 
 
 def _union(types: set[TypeName]) -> ValueType:
-    """The types in order; nullable all of them if null is one, and without what others cover."""
+    """Build the sorted union of types, without those that another type of the union includes.
+
+    If NULL is among several types, it is removed and the others become nullable.
+    """
     if not types:
         return _EMPTY
     null = TypeName("NULL")
@@ -129,7 +132,7 @@ def _union(types: set[TypeName]) -> ValueType:
 
 
 def _covers(list_type: TypeName, other: TypeName) -> bool:
-    """Whether a list type has all that another one has, and more."""
+    """Whether ``list_type`` is a strict supertype of the list type ``other``."""
     if list_type == other or list_type.element is None or other.element is None:
         return False
     known = set(list_type.element.alternatives)

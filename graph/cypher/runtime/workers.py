@@ -20,7 +20,7 @@ class WorkerPart(Protocol):
         """Run the part in this process. One ``worker`` runs one part at a time."""
 
     def task(self) -> bytes:
-        """The part as another process takes it (``graph/remote_parts.py``).
+        """Serialize the part for another process (``graph/remote_parts.py``).
 
         Raises ``GraphError`` or ``ValueError`` if one of the statement's values cannot be sent.
         """
@@ -46,13 +46,13 @@ class PartQueue(Protocol):
 
 
 class Workers(Protocol):
-    """The threads or processes that are there for the parts of all statements."""
+    """The pool of threads or processes that runs the parts of all parallel reads."""
 
     def thread_seconds(self) -> float:
         """The processor time of the calling thread."""
 
     def open(self, owner: Any, root: object, *, is_asked: bool) -> PartQueue:
-        """A queue for a statement of ``QueryLimits.owner``, which reads this stored root.
+        """Open a queue for a statement that reads ``root``. ``owner`` is ``QueryLimits.owner``.
 
         ``is_asked``: the statement has ``runtime=parallel``.
         """

@@ -1,10 +1,10 @@
-"""When a read runs in parts: the choice between its plan and the divided one.
+"""Chooses between running a read serially and dividing it into parts that run in parallel.
 
-Estimates of rows are often wrong by orders of magnitude, so times decide. A read is *tried* in
+Row estimates are often wrong by orders of magnitude, so measured times decide. A read is *tried* in
 parts if it has taken long before, or, on its first run, if it is expected to have many rows and its
 parts repeat no work. One part from the middle then shows whether dividing pays. If it does not, the
-parts are stopped and the read runs in one piece. So does one whose divided plan fails before its
-first row, since that plan may need more memory, or overflow in a partial sum.
+parts are stopped and the read runs serially. The read also runs serially if its divided plan fails
+before the first row, since that plan may need more memory, or overflow in a partial sum.
 
 The answer must not depend on those times. So only a read whose parts give the same rows in the same
 order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any read is divided,
@@ -33,11 +33,12 @@ from rayft.graph.values.vector import Chunk
 
 __all__ = ["Division", "one_part"]
 
-# A read that takes less processor time gains too little, and its parts are too small.
+# A read that takes less processor time than this is not worth running in parallel.
 LONG_SECONDS = 0.2
 # A read is tried in parts on its first run only if a step has at least this row estimate.
 _MANY_ROWS = 500_000
-# A first run fills caches, so it is a poor baseline for parts, unless it takes at least this time.
+# A first run is slow because it fills caches. Its time serves as the baseline for parallel runs
+# only if it is at least this long.
 _WARM_SECONDS = 5.0
 # The time that the statement's thread needs to merge one row of a part, and the maximum share of
 # the total time that merging may take.
@@ -54,9 +55,9 @@ _PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
 def one_part(
     plan: Plan, operator: Operator, execution: Execution, number: int, count: int
 ) -> Iterator[Chunk]:
-    """The rows of one of ``count`` runs of a plan, which a client such as Ray Data joins.
+    """Yield the rows of part ``number`` of ``count``. A client such as Ray Data joins the parts.
 
-    If those rows would need a merge, the first part has them all.
+    If the parts' rows could not simply be concatenated, part 0 returns the whole result.
     """
     if is_row_by_row(plan):
         ids = equal_range(operator, execution.context.root, number, count)
@@ -92,7 +93,10 @@ class _Timer:
 
 
 class _SpeedupTrial:
-    """Compares parts on ``workers`` workers with the ``seconds`` of a serial run (0: unknown)."""
+    """Raises ``NotDivided`` if a sample part shows that a parallel run would not pay.
+
+    ``seconds`` is the time of a serial run, or 0 if that is unknown.
+    """
 
     __slots__ = ("_seconds", "_workers", "is_doubtful")
 
@@ -115,7 +119,7 @@ class _SpeedupTrial:
 
 
 class Division:
-    """The ways to run one plan, and how long they have taken.
+    """Runs one plan serially or in parallel, depending on how long its earlier runs took.
 
     Threads share it without a lock, because a lost update only changes a later choice.
     """
@@ -185,7 +189,7 @@ class Division:
     def _in_parts(
         self, execution: Execution, limits: QueryLimits, is_asked: bool
     ) -> Generator[Chunk, None, bool]:
-        """Yield the rows of the divided plan and return True, or else yield none."""
+        """Yield the rows of the parallel plan and return True, or yield none and return False."""
         context, workers, budget = execution.context, limits.workers, execution.budget
         found = self._made(context.root)
         if found is None or workers is None:
@@ -205,7 +209,8 @@ class Division:
             if profile is not None:
                 profile.begin(found.plan)
             for chunk in timer.watch(found.operator.stream(execution)):
-                has_rows, context.refuses_float_sums = True, False  # there is no way back
+                # After the first row, the read can no longer fall back to a serial run.
+                has_rows, context.refuses_float_sums = True, False
                 yield chunk
         except (GraphError, NotDivided, OverflowError):
             if has_rows:
@@ -225,8 +230,8 @@ class Division:
         return False
 
     def _learn(self, seconds: float, elapsed: float) -> None:
-        """Take note of a run in parts, by the processor time of all its threads."""
-        if seconds < max(self._seconds / 2, LONG_SECONDS):  # as it has other parameters now
+        """Adapt later choices to a parallel run. ``seconds`` is all threads' processor time."""
+        if seconds < max(self._seconds / 2, LONG_SECONDS):  # the new parameters need less work
             self._runs, self._seconds = max(self._runs, 1), 0.0
         elif self._runs and elapsed > self._seconds:
             self._begin_pause()

@@ -1,10 +1,11 @@
-"""Measures the planner's probes (``planner/probes.py``) for the parameters of one run.
+"""Measures cardinalities for the planner (``planner/probes.py``), with the parameters of a run.
 
 A range index counts its entries between two keys. Any other predicate is evaluated on a sample of
-its property. A restricted user gets no count of an index, which includes hidden entities.
+its property. Index counts are not used for a restricted user, because they include hidden entities.
 
-This happens outside of the statement's limits, so only cheap expressions of small values are
-evaluated. An error makes the size unknown. The run reports it, if a row reaches that expression.
+Measuring is not subject to the statement's limits, so only cheap expressions of small values are
+evaluated. An error makes the size unknown. The run itself raises that error later, if a row reaches
+the expression.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ _CHEAP_FUNCTIONS = {"abs", "coalesce", "size", "timestamp"}
 _CHEAP_FUNCTIONS |= {"date", "datetime", "duration", "localdatetime", "localtime", "time"}
 _CHEAP_FUNCTIONS |= {"tofloat", "tointeger", "tolower", "tostring", "toupper"}
 _PARTS_MAX = 24
-# The characters of a small string, and the members of a small list or map.
+# The maximum length of a string, and of a list or map, that counts as small.
 _CHARS_MAX, _MEMBERS_MAX = 256, 16
 # A sample serves this many runs. Then a new one includes the entities that were added since.
 _SAMPLE_USES = 32
@@ -52,17 +53,20 @@ _UNUSED_RANDOM = Random(0)  # noqa: S311  # no cheap function is random
 
 
 class RunValues(Struct, frozen=True):
-    """The parameters of a run, with its lifted literals, and its time."""
+    """A run's parameters, including the literals extracted from its text, and its current time."""
 
     parameters: Mapping[str, object]
     now: Moment
 
 
 class Measurement(ABC):
-    """A probe, compiled. Threads share it, and at worst take a sample twice."""
+    """A compiled probe, which measures one cardinality for the planner.
+
+    Threads share it, and at worst take a sample twice.
+    """
 
     def size(self, root: GraphReads, values: RunValues | None) -> float | None:
-        """The size for some values; None if it is not known."""
+        """The measured number of rows for a run's parameters; None if it is not known."""
         if values is None:
             return None
         try:
@@ -104,14 +108,18 @@ class _IndexCount(Measurement):
 
 
 class _SampleCount(Measurement):
-    """Keeps only the ids of its sample, so that a cached plan holds no value that is erased."""
+    """Estimates how many entities pass a predicate, from a sample.
+
+    Only the sample's ids are kept, so that a cached plan cannot hold a value that has been erased.
+    """
 
     def __init__(self, probe: SampleProbe) -> None:
         self._probe = probe
         self._test = compile_expression(probe.test, Scope({SAMPLED_VALUE: None}))
-        self._sample: tuple[str, IntArray, int] | None = None  # with its database and its total
+        # The database name, the sampled ids, and the number of entities that they were drawn from.
+        self._sample: tuple[str, IntArray, int] | None = None
         self._uses = 0
-        self._skipped = 0  # the runs that still go without a sample, since its values were large
+        self._skipped = 0  # the number of runs left to skip, after a sample had large values
 
     def _size(self, context: Context) -> float | None:
         if not _are_usable(self._test.parameters, context):
@@ -126,7 +134,7 @@ class _SampleCount(Measurement):
             return None
         rows = Chunk({SAMPLED_VALUE: values}, len(values))
         passed = int(true_rows(self._test.evaluate(rows, context)).sum())
-        return max(passed, 0.5) * total / len(values)  # the sample may have missed some
+        return max(passed, 0.5) * total / len(values)  # never 0: a sample can miss matches
 
     def _sampled(self, root: GraphReads) -> tuple[Vector, int]:
         probe, sample = self._probe, self._sample

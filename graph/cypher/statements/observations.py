@@ -27,9 +27,9 @@ __all__ = ["Observations"]
 
 # An estimate is far off if it is wrong by this factor. Counts below ``_ROWS_MIN`` count as equal.
 _RATIO_MAX, _ROWS_MIN = 16.0, 4.0
-# With fewer candidates, a better plan would not repay its planning.
+# A predicate that tested fewer rows is not corrected: replanning would cost more than it saves.
 _CANDIDATES_MIN = 4_000
-# The predicates of a statement that have corrections, and the corrections of all of them.
+# Limits for one statement: the predicates that have corrections, and the corrections in total.
 _PREDICATES_MAX, _CORRECTIONS_MAX = 4, 64
 # A correction is withdrawn if the work grows by this factor.
 _GROWTH_MAX = 2
@@ -40,7 +40,10 @@ _Key = tuple[s.Expression, int]  # a predicate, and the hash of its parameters a
 
 
 class _Correction(NamedTuple):
-    """An observed selectivity, or None after a withdrawal, and the work of the run that set it."""
+    """A predicate's observed selectivity, and the work of the run that observed it.
+
+    ``share`` is None if the correction was withdrawn because it led to a worse plan.
+    """
 
     share: float | None
     work: int

@@ -1,8 +1,8 @@
 """The plans of one statement for values that select different numbers of rows.
 
-``a.id > $x`` may hold two nodes or all of them, and the best order of joins differs. Each plan
-keeps the sizes that it was made for (``planner/probes.py``). Before the operators run, these are
-measured again. If the plan is far off, another one takes its place, and is made if necessary.
+``a.id > $x`` may select two nodes or all of them, and the best join order differs. Each plan
+records the cardinalities that it was made for (``planner/probes.py``). They are measured again
+before the operators run. If they differ too much, another plan is chosen, or created if none fits.
 The same holds for the selectivities that earlier runs have observed (``observations.py``).
 
 A generated function runs without this check. If its plan is far off, the function exceeds its limit
@@ -28,12 +28,12 @@ __all__ = ["PlanVariants"]
 
 # A plan is far off if a size is this many times larger or smaller than it has assumed.
 _RATIO_MAX = 4.0
-# Smaller sizes count as equal.
+# Sizes below this number of rows are treated as equal.
 _ROWS_MIN = 4.0
 _VARIANTS_MAX = 8
-# Once that many plans exist, only a larger error makes another, so that planning stays rare.
+# Replaces ``_RATIO_MAX`` once ``_VARIANTS_MAX`` plans exist, so that replanning stays rare.
 _RATIO_WHEN_FULL_MAX = 32.0
-# The planner guesses any further sizes, so that the check stays short.
+# The maximum number of sizes measured per run, to keep the check short. Others are guessed.
 _PROBES_MAX = 16
 
 _Planned = TypeVar("_Planned")
@@ -71,7 +71,7 @@ class PlanVariants(Generic[_Planned]):
     def fitting(
         self, plan: _Planner[_Planned], root: GraphReads, values: RunValues | None
     ) -> _Planned:
-        """The plan for some values; with None, the one that knows no values."""
+        """Choose or create the plan that fits a run's parameters; with None, the generic plan."""
         variants, observed = self._variants, self._observed(root, values)
         if not (self._measurements or observed or variants[0].observed):
             return variants[0].planned

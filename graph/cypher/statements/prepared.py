@@ -1,6 +1,6 @@
 """Prepared statements: texts that were parsed, analysed and planned, kept for the next time.
 
-Three levels, each cheaper to miss than the one below it to recompute:
+There are three levels of cache:
 
 * exact text -> ``Prepared``;
 * text with its literals lifted out -> ``Shape``: tree and analysis, shared by all texts that differ
@@ -53,10 +53,11 @@ from rayft.graph.values.vector import Chunk
 
 __all__ = ["Executable", "Prepared", "Shape"]
 
-# Plans kept for one shape: for the schemas and magnitudes of all databases that are in use (their
-# committed and speculative roots, and those of open transactions).
+# The maximum number of plans cached for one statement shape. Each schema and graph size in use
+# needs its own: those of all databases, with their committed and speculative roots and open
+# transactions.
 _EXECUTABLES_MAX = 32
-# Different restrictions for which plans of one shape are kept.
+# The maximum number of different access restrictions for which a statement shape caches plans.
 _RESTRICTIONS_MAX = 64
 
 
@@ -90,7 +91,7 @@ def _make_room(cache: dict[Hashable, Any], size_max: int) -> None:
 
 
 class Shape:
-    """A statement with its literals lifted out."""
+    """A statement whose literals are replaced by parameters, with its cached plans."""
 
     __slots__ = (
         "_counted",
@@ -119,24 +120,27 @@ class Shape:
         self.text = text
         self.remarks = analysed.remarks if text else ()
         self.statement = analysed.statement
-        # Of a statement with CALL { } IN TRANSACTIONS: see ``graph.in_transactions``.
+        # The pieces into which CALL { } IN TRANSACTIONS splits it (``graph.in_transactions``).
         self.pieces: tuple[Shape, ...] = ()
-        # Of a statement with calls that commit in batches: what a call means, by its arguments.
+        # Set if the statement calls a procedure that commits in batches. It turns the arguments of
+        # a call into the statement to run.
         self.unfold: Callable[[list[Any], Context], tuple[Shape, Any]] | None = None
         self.procedures = procedures
         self.functions = functions or {}
         self._plans = _Plans()
         self._counted: tuple[Counted, ...] = ()  # the counts that any of the plans depends on
-        self._measured: tuple[object, Hashable] = None, None  # a state of counts, and its magnitude
-        # A plan follows the counts and indexes of what its user sees, and EXPLAIN shows them.
+        # The cache of ``_magnitude``: the version of the graph's counts, and the result for it.
+        self._measured: tuple[object, Hashable] = None, None
+        # Restricted users have their own plans, because a plan depends on the counts and indexes
+        # that its user may see, and EXPLAIN shows them.
         self._restricted_plans: dict[Hashable, _Plans] = {}
 
     def executable(self, root: GraphReads, values: RunValues | None = None) -> Executable:
-        """The plan that has last run on such a root, or else a new one for ``values``."""
+        """The plan last used for this schema and graph size, or else a new one for ``values``."""
         return self._variants(root, values).current
 
     def fitting(self, root: GraphReads, values: RunValues | None) -> Executable:
-        """A plan whose estimates fit the values of a run; with None, one that knows no values."""
+        """A plan whose estimates fit the values of a run; with None, the generic plan."""
         return self._variants(root, values).fitting(self._plan, root, values)
 
     def _variants(self, root: GraphReads, values: RunValues | None) -> PlanVariants[Executable]:
@@ -183,7 +187,7 @@ class Shape:
         state, known = (epochs, root.database, not root.dangling, self._counted), self._measured
         if state != known[0]:
             known = state, graph_magnitude(root, state[3])
-            if root.epoch not in epochs:  # or else they still change in place
+            if root.epoch not in epochs:  # otherwise the counts can still change in place
                 self._measured = known
         return known[1]
 
@@ -216,13 +220,15 @@ class Shape:
         statistics = replace(statistics, observed=observed) if observed else statistics
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
-        if len(asked) > 1:  # with one alone there is nothing to compare
+        if len(asked) > 1:  # a single count cannot change relative to another
             self._counted = tuple(sorted(asked.union(self._counted)))
         operator = compile_plan(plan, self.procedures, self.functions)
         operator = self._observations(root).watching(plan, operator)
-        if self.analysed.uses_gds:  # it needs its own caller, and may write in an aggregation
+        # Graph Data Science statements get no generated function and no parallel run: they need
+        # their own caller, and may write in an aggregation.
+        if self.analysed.uses_gds:
             return Executable(plan, operator, planned.fields, multiplies(plan))
-        # A view counts by a scan, which a generated function could not interrupt.
+        # A restricted user's view counts by scanning, which a generated function cannot interrupt.
         scans = root.restrictions is not None and CountStore in map(type, walk(plan))
         return Executable(
             plan,
@@ -238,9 +244,10 @@ class Shape:
 class Prepared:
     """A statement that can be run with parameters.
 
-    ``kind``: ``read``, ``write``, ``schema`` or ``show``. ``literals`` are merged into the
-    parameters of a run. ``argument``: the rows that a piece of a larger statement begins with;
-    ``held``: its own rows stay inside the engine, as vectors. ``text``: as the client wrote it.
+    ``kind`` is ``read``, ``write``, ``schema`` or ``show``. ``literals`` are merged into the
+    parameters of a run. For a piece of a larger statement, ``argument`` has its input rows, and
+    ``held`` says that its output rows stay inside the engine, as vectors. ``text`` is the statement
+    as the client wrote it.
     """
 
     shape: Shape
@@ -264,7 +271,7 @@ class Prepared:
 
     @property
     def only_catalog(self) -> bool:
-        """Whether the statement changes projections, and nothing else."""
+        """Whether the statement changes only the graph projections of Graph Data Science."""
         analysed, procedures = self.shape.analysed, self.shape.procedures
         return analysed.only_gds_writes and all(
             procedures[name].only_catalog for name in analysed.calls if procedures[name].writes

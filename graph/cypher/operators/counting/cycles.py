@@ -1,9 +1,9 @@
-"""Lists the matches of a network whose variables cannot be summed one by one.
+"""Enumerates the matches of a cyclic factor network, whose variables cannot be summed out.
 
-One variable after the other gets its nodes, for many rows at once. Where several variables of a
-row lead to the next one, their neighbours are intersected: the row walks the shortest of these
-lists, and looks its nodes up in the others. So a hub costs nothing, and the work is bounded as that
-of the generic join (Ngo, Ré, Rudra 2013, "Skew strikes back"). Rows go on in small pieces, so the
+Variables are bound one at a time, for many rows at once. If several bound variables are adjacent to
+the next one, their neighbour lists are intersected: each row iterates over its shortest list, and
+looks those nodes up in the other lists. So a hub adds no cost, and the work has the bound of the
+generic join (Ngo, Ré, Rudra 2013, "Skew strikes back"). Rows are processed in small batches, so the
 memory does not depend on the number of matches.
 """
 
@@ -34,7 +34,11 @@ _TABLE_BYTES_MAX = 1 << 25
 
 
 class Matches(NamedTuple):
-    """A batch of matches: node positions by variable, and each row's product (None: all 1)."""
+    """A batch of matches.
+
+    ``places`` gives, for each variable, the position of each row's node among the variable's nodes.
+    ``values`` has the product of each row's factors, or is None if all products are 1.
+    """
 
     places: dict[int, IntArray]
     values: Floats | None
@@ -48,11 +52,14 @@ class Matches(NamedTuple):
 def matches(
     network: FactorNetwork, wanted: tuple[int, ...], room: CountMemory
 ) -> Iterator[Matches]:
-    """The matches of an aligned network, with the places of the ``wanted`` variables at least."""
+    """Enumerate the matches of a network, with at least the columns of the ``wanted`` variables.
+
+    ``FactorNetwork.align`` must have been called.
+    """
     links = network.links
 
     def cost(ends: tuple[int, int]) -> float:
-        """The rows of the first link, and those that the next variable makes of them."""
+        """Estimate the cost of starting at a link: its rows, plus those of the best next join."""
         ahead = [
             float(links[end][other].degrees.dot(pairs.degrees))
             for end, other in (ends, ends[::-1])
@@ -73,7 +80,7 @@ class _PairLookup:
     __slots__ = ("_is_exact", "_keys", "_marks", "_values", "width")
 
     def __init__(self, pairs: Pairs, room: CountMemory) -> None:
-        self.width = len(pairs.targets) | 1  # odd, so that the rows spread over all marks
+        self.width = len(pairs.targets) | 1  # odd, so that the keys spread over all slots
         cells = len(pairs.sources) * self.width
         is_small = cells <= min(_EXACT_BYTES * pairs.size, _TABLE_BYTES_MAX) and room.has(4 * cells)
         size = cells if is_small else min(_SHARED_BYTES * pairs.size, _TABLE_BYTES_MAX)
@@ -88,7 +95,7 @@ class _PairLookup:
         self._marks[self._keys & (size - 1)] = True
 
     def find(self, keys: IntArray) -> tuple[IntArray, Floats | None]:
-        """Which of the pairs ``source * width + target`` are entries, and their numbers."""
+        """Look up keys ``source * width + target``; return the hits' positions and their values."""
         slots = keys if self._is_exact else keys & (len(self._marks) - 1)
         found = self._marks.take(slots).nonzero()[0]
         if self._is_exact and self._values is None:
@@ -109,9 +116,10 @@ class _Join:
         self._lookups: dict[tuple[int, int], _PairLookup] = {}
 
     def _extended(self, rows: Matches) -> Iterator[Matches]:
-        """Go on with the variable that gives the fewest rows."""
+        """Extend partial matches by the unbound variable that produces the fewest rows."""
         links, places = self._network.links, rows.places
-        ways: dict[int, dict[int, IntArray]] = {}  # the degrees of the rows, by variable and source
+        # By unbound variable and by adjacent bound variable: the number of neighbours of each row.
+        ways: dict[int, dict[int, IntArray]] = {}
         for source, column in places.items():
             for variable in links[source].keys() - places.keys():
                 degrees = links[source][variable].degrees.take(column)
@@ -132,7 +140,7 @@ class _Join:
             yield from self.walk(rows.take(chosen), source, variable)
 
     def walk(self, rows: Matches, source: int, variable: int) -> Iterator[Matches]:
-        """All matches that begin with ``rows``, and go on from ``source`` to ``variable``."""
+        """Yield all completions of ``rows``, expanding first from ``source`` to ``variable``."""
         network = self._network
         pairs, weights = network.links[source][variable], network.weights[variable].values
         others = [end for end in network.links[variable] if end in rows.places and end != source]
@@ -174,7 +182,7 @@ class _Join:
 
 
 def _product(values: Floats | None, others: Floats | None, places: Any) -> Floats | None:
-    """``values`` times those of ``others`` at ``places``, where None stands for ones."""
+    """Compute ``values * others[places]``, where None stands for an array of ones."""
     if others is None:
         return values
     found: Floats = others.take(places)

@@ -1,8 +1,9 @@
-"""Counts a pattern whose factors do not fit into memory, for a piece of its first nodes at a time.
+"""Counts a pattern whose matrices do not fit into memory, for a batch of start nodes at a time.
 
-The matches that begin in one piece need only a part of each factor. Pieces have about equally many
-relationships of the first link, and shrink until one fits. Their counts are held until the last
-one is known, so that the matches can still be listed if a later piece fails.
+The matches that begin in one batch, or *piece*, need only a part of each matrix. Pieces have about
+equally many relationships for the pattern's first hop, and shrink until one fits. No count is
+output before the last piece is done, so that the operator can still fall back to enumerating the
+matches if a later piece fails.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ _PAGE_NODES = 1 << 16
 
 
 class Counts(NamedTuple):
-    """A count for each row of ``nodes``, which has a column for each axis."""
+    """Match counts by group. ``nodes`` has one column for each grouping variable."""
 
     nodes: tuple[IntArray, ...]
     values: Floats
@@ -51,9 +52,10 @@ def counted_in_pieces(
     execution: Execution,
     room: CountMemory,
 ) -> Counts | None:
-    """Run ``count`` in pieces over the ``given`` first nodes, or all. None means no match.
+    """Run ``count`` on batches of the ``given`` start nodes, or of all nodes if that is None.
 
-    Other nodes than the first may have a row from each piece.
+    Returns None if nothing matches. A group that does not include the start node may have one row
+    from each batch.
 
     Raises:
         NoRoomError: the smallest piece does not fit, or the counts do not.

@@ -34,11 +34,11 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Axes", "counted", "pair_bounds", "simplify", "zero"]
 
-# The variables by which matches are counted, each with all nodes that it may have. A count is a
-# number, a vector or a sparse matrix, for no axis, for one and for two.
+# The variables by which the count is grouped, each with its candidate nodes. A count is a number
+# without an axis, a vector with one axis, and a sparse matrix with two.
 Axes = Sequence[tuple[int, IntArray]]
-# The number of paths that a product with few cells sums in the time that a larger product takes to
-# create one entry.
+# A matrix product with a small result may cover this factor more paths before it is split: adding a
+# path to an existing entry is that much cheaper than creating an entry.
 _PATHS_PER_ENTRY = 8
 
 
@@ -82,7 +82,7 @@ def counted(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
                 continue
             sizes = {end: len(network.weights[end].nodes) for end in network.links[middle]}
             divided, cells = max(sizes, key=sizes.__getitem__), prod(sizes.values())
-            is_small = cells <= 2 * room.entries_max  # an entry has room for two of its cells
+            is_small = cells <= 2 * room.entries_max  # two cells fit the memory of one entry
             work_max = room.entries_max * (_PATHS_PER_ENTRY if is_small else 1)
             if work > work_max and sizes[divided] > 1:
                 parts = _divided(network, middle, divided, work_max)
@@ -91,7 +91,10 @@ def counted(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
 
 
 def pair_bounds(network: FactorNetwork, one: int, other: int) -> Floats:
-    """Bound the number of ``other`` nodes paired with each ``one`` node of an aligned network."""
+    """For each node of variable ``one``, bound how many nodes of ``other`` it can match with.
+
+    ``FactorNetwork.align`` must have been called.
+    """
     most = float(len(network.weights[other].nodes))
     bounds: dict[int, Floats | None] = {other: None}
     queue = [other]
@@ -106,7 +109,10 @@ def pair_bounds(network: FactorNetwork, one: int, other: int) -> Floats:
 
 
 def _cheapest_middle(network: FactorNetwork, kept: Sequence[int]) -> tuple[int | None, float]:
-    """The variable between two others through which the fewest paths lead, and their number."""
+    """Choose the variable with two neighbours that is cheapest to eliminate, if there is one.
+
+    Also returns its cost, which is the number of two-hop paths through it.
+    """
     works = {
         variable: float(np.dot(*[pairs.degrees for pairs in links.values()]))
         for variable, links in ({} if network.is_empty else network.links).items()
@@ -121,7 +127,7 @@ def _closes_triangle(network: FactorNetwork, middle: int) -> bool:
 
 
 def _multiply(network: FactorNetwork, middle: int, room: CountMemory) -> None:
-    """Replace a variable between two others by a factor between those."""
+    """Eliminate a variable with two neighbours, by multiplying its two matrices."""
     (one, left), (other, right) = sorted(network.links[middle].items())
     most = min(int(left.degrees.dot(right.degrees)), len(left.targets) * len(right.targets))
     room.hold(24 * most)
@@ -131,7 +137,7 @@ def _multiply(network: FactorNetwork, middle: int, room: CountMemory) -> None:
 
 
 def _close(network: FactorNetwork, middle: int, room: CountMemory) -> None:
-    """Sum a corner of a triangle into the factor of the opposite side."""
+    """Eliminate the corner ``middle`` of a triangle, summing it into the opposite side's matrix."""
     one, other = network.links[middle]
     axes = [(end, network.weights[end].nodes) for end in (one, other)]
     corners = {end: Weights(nodes) for end, nodes in axes}
@@ -145,7 +151,7 @@ def _close(network: FactorNetwork, middle: int, room: CountMemory) -> None:
 def _divided(
     network: FactorNetwork, middle: int, end: int, work_max: int
 ) -> Iterator[FactorNetwork]:
-    """Networks with a piece of ``end`` each, so that fewer paths lead through ``middle``."""
+    """Split a network by the nodes of ``end``, to limit each part's paths through ``middle``."""
     (onward,) = [pairs for other, pairs in network.links[middle].items() if other != end]
     works = network.links[end][middle].marks().applied(onward.degrees.astype(np.float64))
     for piece in pieces(works, work_max):
@@ -155,7 +161,10 @@ def _divided(
 
 
 def _result(network: FactorNetwork, axes: Axes) -> Any:
-    """The count of an aligned network that has only the variables of its axes, or only one."""
+    """Read the count off an aligned network in which nothing is left to eliminate.
+
+    Only the variables of ``axes`` remain, or a single variable if there are no axes.
+    """
     if not axes:
         (only,) = network.weights.values()
         return np.float64(len(only.nodes) if only.values is None else only.values.sum())
@@ -172,7 +181,7 @@ def _result(network: FactorNetwork, axes: Axes) -> Any:
 
 
 def _listed(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
-    """The count of an aligned network, from a list of its matches."""
+    """Compute the count of an aligned network by enumerating its matches."""
     wanted = tuple(variable for variable, _ in axes)
     places = [places_in(nodes, network.weights[variable].nodes) for variable, nodes in axes]
     total, held = zero(axes), list[Matches]()

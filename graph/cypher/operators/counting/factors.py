@@ -1,4 +1,4 @@
-"""The factors of a count: a number for each node, and one for each pair of nodes.
+"""The factors of a count: sparse vectors over nodes, and sparse matrices over pairs of nodes.
 
 A factor lists its nodes by ascending id, so its size does not depend on the size of the graph. An
 absent node or pair has the value 0. Values are floats, which hold integers exactly below
@@ -69,7 +69,7 @@ def places_in(nodes: IntArray, ids: IntArray) -> IntArray:
 
 @dataclass(frozen=True, slots=True)
 class Weights:
-    """A number other than 0 for each of ``nodes``. ``values`` is None if all are 1."""
+    """A sparse vector: a nonzero weight for each of ``nodes``. ``values`` is None if all are 1."""
 
     nodes: IntArray
     values: Floats | None = None
@@ -83,7 +83,7 @@ class Weights:
         return Weights(nodes, None if values.dtype == np.bool_ else values)
 
     def at(self, ids: IntArray) -> Floats | None:
-        """The numbers of the ascending nodes ``ids``; None if all are 1."""
+        """The weights of the sorted nodes ``ids``, with 0 for absent ones; None if all are 1."""
         if _same(self.nodes, ids):
             return self.values
         places = places_in(self.nodes, ids)
@@ -107,10 +107,10 @@ class Weights:
 
 
 class Pairs:
-    """A number for pairs of one of ``sources`` and one of ``targets``: a sparse matrix.
+    """A sparse matrix with a row for each of ``sources`` and a column for each of ``targets``.
 
-    ``is_simple`` says that all its entries are 1. It shares with its transpose what either of them
-    has computed: the matrix by rows and by columns, and the lengths of those.
+    ``is_simple`` says that all its entries are 1. A matrix and its transpose (``flipped``) share
+    their caches: the row-major and column-major layouts, and the entry counts of rows and columns.
     """
 
     __slots__ = ("_degrees", "_layouts", "_side", "is_simple", "sources", "targets")
@@ -192,7 +192,7 @@ class Pairs:
         return Weights(self.sources.take(rows.take(found)), self.rows.data.take(found))
 
     def marks(self) -> Pairs:
-        """The same pairs, each with the number 1."""
+        """The same matrix with every entry set to 1."""
         if self.is_simple:
             return self
         rows = self.rows
@@ -200,7 +200,7 @@ class Pairs:
         return Pairs(self.sources, self.targets, ones, True)
 
     def within(self, sources: IntArray, targets: IntArray) -> Pairs:
-        """The entries between some of its sources and some of its targets."""
+        """The submatrix for a subset of the sources and a subset of the targets."""
         if len(sources) == len(self.sources) and len(targets) == len(self.targets):
             return self
         if self._layouts[self._side] is None:
@@ -220,7 +220,7 @@ class Pairs:
         return Pairs(sources, targets, rows, self.is_simple)
 
     def from_some(self, places: IntArray) -> Pairs:
-        """The entries of the sources at ``places``, without the targets that have none of them."""
+        """The submatrix of the rows at ``places``, without the columns that become empty."""
         rows = self.rows[places]
         met, columns = numbered(rows.indices.astype(np.int64))
         rows = csr(rows.data, columns.astype(rows.indices.dtype), rows.indptr, len(met))
@@ -236,7 +236,7 @@ class Pairs:
         return csr(values, rows.indices, rows.indptr, len(self.targets))
 
     def widened(self, sources: IntArray, targets: IntArray) -> Sparse:
-        """The matrix with rows and columns for more nodes than it has."""
+        """The matrix, padded with empty rows and columns to cover ``sources`` and ``targets``."""
         rows = self.rows
         starts, columns = rows.indptr, rows.indices
         if len(sources) > len(self.sources):

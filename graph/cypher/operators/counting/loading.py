@@ -1,9 +1,12 @@
-"""Reads the factors of a pattern from the graph, and puts the network of each term together.
+"""Loads the vectors and matrices for counting a pattern, and builds each term's factor network.
 
-The links are read in the planner's order, each from the nodes that are still possible at its
-source. So a pattern that begins with few nodes reads little, and one about the whole graph takes
-the matrices that the store keeps. A node is tested once, however many paths lead to it. Where
-tests leave few nodes, the neighbouring variables are narrowed too (a semi-join).
+A *link* is a relationship of the pattern. A *term* is one summand of the inclusion-exclusion
+formula for the count (``plan/terms.py``).
+
+The links are read in the planner's order, each from the remaining candidates for its source node.
+So a pattern that begins with few nodes reads little, and a pattern over the whole graph uses the
+matrices that the store caches. A node is tested once, however many paths lead to it. Where tests
+leave few nodes, the neighbouring variables are narrowed too (a semi-join).
 """
 
 from __future__ import annotations
@@ -41,7 +44,7 @@ _TESTED_ROWS = 1 << 17
 # saves tests of the targets, or if the pattern is counted in pieces.
 _COPIED_SHARE, _TESTED_SHARE = 12, 2
 _SAMPLED_NODES = 256
-# The bytes per relationship of a link that becomes a variable: ids, and a row in two factors.
+# The bytes per relationship that ``Factors.opened`` needs: its ids, and a row in two matrices.
 _OPENED_BYTES = 64
 # Links that match the same relationship: the number of each, and whether it is reversed.
 Members = tuple[tuple[int, bool], ...]
@@ -50,11 +53,14 @@ Terms = Mapping[Term, int]
 
 @dataclass(frozen=True, slots=True)
 class CompiledPattern:
-    """A pattern with its terms, and the tests of its links, the values of its measures and the
-    plans of its nodes."""
+    """A pattern that is compiled for counting.
+
+    ``tests`` has the predicates of each link, ``values`` the argument of each aggregate, and
+    ``parts`` the subplans that filter or weight the candidates for a node.
+    """
 
     pattern: CountedPattern
-    terms: tuple[Terms | None, Terms | None]  # for a graph without loops, and for any
+    terms: tuple[Terms | None, Terms | None]  # for graphs without and with self-loops
     tests: Sequence[Sequence[Compiled]]
     values: Sequence[Compiled]
     keys_read: tuple[str, ...] | None
@@ -68,9 +74,10 @@ class CompiledPattern:
 
 
 class Factors:
-    """The factors of a pattern for the given nodes of its first variable, or for any (None).
+    """The vectors and matrices for counting a pattern.
 
-    ``weights`` has those of each variable, in the order of the pattern's nodes.
+    ``given`` restricts the nodes of the first variable, unless it is None. ``weights`` has the
+    vector of each variable, by the variable's position among the pattern's nodes.
 
     Raises:
         NoRoomError: they do not fit into the room.
@@ -123,7 +130,7 @@ class Factors:
                 self._narrow(number, number + 1)
 
     def network(self, term: Term, without: int | None = None) -> FactorNetwork | None:
-        """The network of a term, maybe without a link; None if it is plain that its count is 0."""
+        """Build a term's network, omitting link number ``without``; None if it is clearly empty."""
         network = FactorNetwork({first: self.weights[first] for first in term.nodes})
         groups = self._groups(term)
         if without is not None:
@@ -141,9 +148,11 @@ class Factors:
         return None if network.is_empty else network
 
     def opened(self, term: Term, number: int, variable: int) -> tuple[FactorNetwork, Chunk] | None:
-        """The network of a term in which a link is a new ``variable`` between its two ends.
+        """Build a term's network in which the link ``number`` becomes a ``variable`` of its own.
 
-        The chunk has the link's relationships with their ends. Its rows are the variable's "nodes".
+        The new variable lies between the link's two ends, so that single relationships can be
+        weighted. The returned chunk has these relationships and their ends. Its row numbers take
+        the place of node ids for the new variable.
         """
         network = self.network(term, without=number)
         if network is None:
@@ -175,7 +184,7 @@ class Factors:
         return concat_values(found)
 
     def _groups(self, term: Term) -> dict[int, Members]:
-        """The links that are one relationship in a term, by the first of them."""
+        """Group the links that match the same relationship in a term, keyed by the first link."""
         groups: dict[int, Members] = {}
         for number, link in enumerate(self._compiled.pattern.links):
             first = term.links[number]
@@ -191,11 +200,13 @@ class Factors:
     ) -> Weights:
         """The weights of those candidates that pass all tests of a variable.
 
-        ``found_by`` has the number of the link that they come from, and which of its ends they are.
+        ``found_by`` says where the candidates come from: the number of a link, and 0 for its source
+        or 1 for its target.
         """
         name, root = self._compiled.pattern.nodes[variable], self._execution.context.root
         matrix, side = self._matrices.get(found_by[0]), found_by[1]
-        self._room.hold(8 * len(weights.nodes))  # for the sums of its branches
+        # For the weights that ``sum_leaves`` computes later.
+        self._room.hold(8 * len(weights.nodes))
         for node, label in self._compiled.pattern.labels:
             if node != name or not len(weights.nodes):
                 continue

@@ -1,8 +1,9 @@
 """Aggregates of a value of one node or one relationship, over the matches of a pattern.
 
-A sum is a count in which the node's weight is its value, so it adds up over terms as a count does.
-The least or greatest value is handed along the path from its node to the node by which matches are
-counted, which needs one term without a cycle. A relationship is treated as a node between its ends.
+A sum is a count in which each node is weighted by its value, so it adds up over the terms
+(``plan/terms.py``) as a count does. A minimum or maximum is propagated along the pattern, from the
+node with the value to the grouping node. That requires a single term without a cycle. A
+relationship is treated as a node between its ends.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _FLOAT_UNIT = 2.0**-10
 
 
 class _MeasuredTerm(NamedTuple):
-    """A term's network, the variable that is measured, and the ``rows`` for that one's nodes."""
+    """A term's network, the variable to aggregate, and one row for each node of that variable."""
 
     coefficient: int
     network: FactorNetwork
@@ -40,7 +41,7 @@ class _MeasuredTerm(NamedTuple):
 
 
 class Measurer:
-    """Computes aggregates for the nodes of ``axis``, whose match counts are in ``counts``.
+    """Computes aggregates grouped by the variable ``axis``. ``counts`` has the groups' sizes.
 
     ``networks`` has the terms that may have matches, the whole pattern first.
     """
@@ -107,7 +108,7 @@ class Measurer:
             return Vector(Kind.INT, self._count(parts, values).astype(np.int64))
         if measure.function == "sum":
             return self._sum(parts, values)
-        if len(parts) > 1:  # as the graph has loops
+        if len(parts) > 1:  # self-loops in the graph have added terms
             raise CannotCountError
         return self._extreme(parts[0], values[0], budget, greatest=measure.function == "max")
 

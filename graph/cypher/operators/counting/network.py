@@ -1,4 +1,4 @@
-"""A network: the factors of one term, by the variables that they are about.
+"""A factor network: the vectors and matrices of one term (``plan/terms.py``), by variable.
 
 Its *count* is the sum, over all ways to give each variable a node, of the product of all factors.
 """
@@ -68,15 +68,17 @@ class FactorNetwork:
         del self.weights[variable]
 
     def sum_leaves(self, kept: Collection[int]) -> None:
-        """Sum each branch without a cycle or a kept variable into the weights of its root."""
+        """Repeatedly sum a variable with one neighbour into that neighbour, unless ``kept``."""
         while leaves := [v for v, links in self.links.items() if len(links) == 1 and v not in kept]:
-            leaf = leaves[-1]  # it was found last, so the rows of the factor lead to it
+            # The last leaf was loaded last, so its matrix is already stored with the neighbour as
+            # rows.
+            leaf = leaves[-1]
             ((root, pairs),) = self.links[leaf].items()
             self.weigh(root, pairs.flipped.summed(self.weights[leaf]))
             self.remove(leaf)
 
     def align(self) -> None:
-        """Give all factors of each variable the same nodes, so that places mean the same in all."""
+        """Restrict all factors of a variable to the same nodes, so that their positions agree."""
         for variable, links in self.links.items():
             for pairs in links.values():
                 self.weigh(variable, Weights(pairs.sources))

@@ -1,11 +1,13 @@
 """The operator of ``CountMatches``: batches of input rows go in, and rows with weights come out.
 
-It adds up the counts of a pattern's terms (``plan/terms.py``). Counts by two nodes are made for a
-piece of the first one's candidates at a time, so they need not fit into memory together.
+The operator adds up the counts of a pattern's terms (``plan/terms.py``). A count that is grouped by
+two nodes is computed for a batch of the first node's candidates at a time, so the whole result need
+not fit into memory.
 
-A batch is left to the operators that list the matches if it is small, if a LIMIT may need only a
-few of them, if there is no room even to count it in pieces (``dividing.py``), or if a test fails
-for a node: that node may be in no match.
+An input batch falls back to the operators that enumerate the matches if it is small, if a LIMIT may
+need only a few matches, or if there is too little memory even to count it in pieces
+(``dividing.py``). It also falls back if a predicate raises an error for a node, because that node
+may not be part of any match.
 """
 
 from __future__ import annotations
@@ -194,7 +196,7 @@ class CountMatchesOperator(Operator):
     def _all_sums(
         self, given: Weights | None, variables: list[int], execution: Execution, room: CountMemory
     ) -> Iterator[Counts]:
-        """The counts for the given first nodes, or for any: all at once if that fits."""
+        """Count from the ``given`` start nodes (None: all), in pieces if memory is short."""
 
         def count(first: Weights | None) -> Iterator[Counts]:
             is_piece = first is not given or execution.part is not None
@@ -215,7 +217,7 @@ class CountMatchesOperator(Operator):
     def _measured(
         self, factors: Factors, axis: int, budget: Budget, room: CountMemory
     ) -> Iterator[Counts]:
-        """The counts of a pattern with measures."""
+        """Yield the match counts and the aggregates, grouped by the variable ``axis``."""
         names, nodes = self.plan.pattern.nodes, factors.weights[axis].nodes
         subjects = [names.index(m.subject) for m in self.plan.measures if m.subject in names]
         networks = {term: net for term in factors.terms if (net := factors.network(term))}
@@ -231,7 +233,7 @@ class CountMatchesOperator(Operator):
     def _sums(
         self, factors: Factors, variables: list[int], budget: Budget, room: CountMemory
     ) -> Iterator[Counts]:
-        """The counts that are not 0, in pieces that are not empty."""
+        """Yield the nonzero counts, grouped by ``variables``, in non-empty batches."""
         if self.plan.measures:
             yield from self._measured(factors, variables[0], budget, room)
             return
@@ -248,12 +250,14 @@ class CountMatchesOperator(Operator):
             simplify(network, [term.nodes[variable] for variable in variables], room)
             room.hold(network.size_bytes)
             held.append((term, network))
-        if not held or held[0][1].is_empty:  # all other terms are parts of the first one
+        if not held or held[0][1].is_empty:  # the other terms match subsets of the first term
             return
         whole = held[0][1]
         left, bounds = whole.weights[variables[0]].nodes, pair_bounds(whole, *variables)
         while len(left):
-            count = next(pieces(bounds, room.entries_max)).stop  # the room shrinks as rows leave
+            # The limit is read anew each time, because rows that were output may have used up
+            # memory.
+            count = next(pieces(bounds, room.entries_max)).stop
             some, left, bounds = left[:count], left[count:], bounds[count:]
             parts = [(term, network.copy()) for term, network in held]
             for term, network in parts:
