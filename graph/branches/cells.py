@@ -33,7 +33,7 @@ __all__ = ["Check", "changed_cells", "changed_names", "same_values"]
 # Called between pieces of work. It raises an error to stop.
 Check = Callable[[], None]
 
-# Values of two heaps that are compared, beyond the blocks that they share.
+# The maximum number of values to compare between two heaps, after the blocks that they share.
 _COMPARED_VALUES_MAX = 16_384
 
 
@@ -45,7 +45,7 @@ def changed_names(
 ) -> Iterator[tuple[str, IntArray]]:
     """Yield each label or key with a sorted superset of the ids whose cells differ.
 
-    Each table comes with its catalog. The names come in the order of the new one.
+    ``old`` and ``new`` each pair a catalog with its table. Names come in the new catalog's order.
     """
     (old_names, before), (new_names, after) = old, new
     if before is after:
@@ -89,7 +89,8 @@ def _changed_sparse(
     repacked = packings[0].differences(packings[1])
     for number in sorted(before.keys() | after.keys()):
         first, second = before.get(number, empty), after.get(number, empty)
-        # Opened roots share a chunk by its bytes, whatever names its numbers stand for.
+        # Opened roots share a chunk with equal bytes even if their catalogs number names
+        # differently.
         if first is second and (renamed is None or first.stored is None):
             continue
         is_comparable = renamed is None and diverged is None and number not in repacked
@@ -147,7 +148,7 @@ def changed_cells(
 
 
 def _first_difference(first: Heap, second: Heap) -> int | None:
-    """The number from which two heaps may have different values; None if one continues the other.
+    """Return the first number at which two heaps may differ; None if one extends the other.
 
     Roots that shared a heap have one each after a restart, made of mostly the same blocks.
     """

@@ -77,14 +77,16 @@ class Conflict(NamedTuple):
 
     reason: Reason
     of_nodes: bool = False
-    id: int | None = None  # of the node or relationship
-    name: str | None = None  # of the property, index or constraint
-    other: int | None = None  # another entity with the unique key; of a duplicate, the parent's
-    rule: Rule | None = None  # the broken constraint, or the parent's rule that is in the way
+    id: int | None = None  # the id of the node or relationship
+    name: str | None = None  # the name of the property, index or constraint
+    # Another entity with the same unique key. For a duplicate, it is the parent's entity.
+    other: int | None = None
+    # The violated constraint, or the parent's conflicting index or constraint.
+    rule: Rule | None = None
 
 
 class Describer:
-    """Makes the rows of conflicts from ``views``, which are the sides as one user sees them."""
+    """Formats conflicts as result rows. ``views`` are the three graphs as the user sees them."""
 
     def __init__(self, views: Sides) -> None:
         self._views = views
@@ -121,7 +123,8 @@ class Describer:
         if conflict.reason is Reason.PROPERTY:
             states = [(state or {}).get(conflict.name or "") for state in states]
         row: dict[str, Any] = dict(zip(Sides._fields, states, strict=True))
-        # Both sides know an entity by the key that it had in the base, unless the key is at issue.
+        # Identify the entity by its key in the base, which both sides know. For a constraint
+        # conflict the key itself may be the problem, so prefer the branch's state.
         for entity in found if conflict.rule is None else reversed(found):
             if entity is not None:
                 labels = sorted(entity.labels) if isinstance(entity, Node) else [entity.type]

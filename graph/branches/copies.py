@@ -46,8 +46,8 @@ def copy_relationships(
 ) -> None:
     """Create whole copies of relationships between ``ends``.
 
-    They get new ids: an id stands for one pair of ends, and adjacency lists may still have a
-    deleted one.
+    The copies get new ids, because an id always stands for one pair of end nodes, and adjacency
+    lists may still contain the id of a deleted relationship.
     """
     new_ids = allocator.relationships(len(ids)) + np.arange(len(ids), dtype=np.int64)
     create_relationships(data, root, ids, new_ids, ends)

@@ -44,8 +44,9 @@ Entity = Node | Relationship
 class EntityDiff:
     """How the nodes, or the relationships, of two roots differ. All ids ascend.
 
-    ``properties`` and ``labels`` are about entities of the new root, also created ones. By name,
-    they have those whose value differs, and those that have gained or lost the label.
+    ``properties`` maps each key to the entities whose value differs. ``labels`` maps each label to
+    the nodes that have gained or lost it. Both cover the entities of the new root, including
+    created ones.
     """
 
     created: IntArray
@@ -60,7 +61,7 @@ class EntityDiff:
 
 
 class DiffRow(NamedTuple):
-    """One row of a diff: an entity, index or constraint in each root; None where it is not."""
+    """One row of a diff: an entity, index or constraint in each root, or None if absent."""
 
     before: Entity | Rule | None
     after: Entity | Rule | None
@@ -153,7 +154,7 @@ def _entity_diff(
 
 
 def pages(ids: IntArray) -> Iterator[IntArray]:
-    """Yield ``ids`` in pieces that are read or written at a time."""
+    """Yield ``ids`` in batches of up to ``CHUNK_ROWS``."""
     return (ids[start : start + CHUNK_ROWS] for start in range(0, len(ids), CHUNK_ROWS))
 
 

@@ -70,11 +70,11 @@ class BranchMerge:
     visible: VisibleChanges
     winner: Winner | None
     check: Check
-    dropped: WriteSet = field(default_factory=WriteSet)  # indexes and constraints
+    dropped: WriteSet = field(default_factory=WriteSet)  # drops indexes and constraints
     data: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
     # New indexes and constraints.
     defined: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
-    # The constraints of the merged graph, each with a side on which it holds.
+    # The constraints of the merged graph, each with a root (parent or branch) that satisfies it.
     constraints: list[tuple[ConstraintInfo, Root]] = field(default_factory=list)
     conflicts: list[Conflict] = field(default_factory=list)
     conflict_count: int = 0
@@ -201,12 +201,16 @@ class _Merger:
         steps = planned.dropped.steps + planned.defined.steps
         changes_constraints = any(isinstance(s, CreateConstraint | DropConstraint) for s in steps)
         if changes_constraints and self._parent.schema.is_closed:
-            # The data and the declarations fit each other only after all three write sets.
+            # Open the closed schema during the merge, and close it at the end. The data and the
+            # declarations fit each other only after all three write sets.
             drop_rule(planned.dropped, CLOSED_SCHEMA)
             _define(planned.defined, CLOSED_SCHEMA)
 
     def create(self, nodes: EntityDiff, relationships: EntityDiff) -> IntArray:
-        """Create entities. Returns the new relationships that are left out, for lack of an end."""
+        """Add the branch's new entities to the merge.
+
+        Returns the new relationships that are omitted because the parent has deleted an end node.
+        """
         parent, branch = self._parent, self._branch
         for ids in pages(nodes.created[~parent.nodes_alive(nodes.created)]):
             copies.create_nodes(self._data, branch, ids)
@@ -283,7 +287,8 @@ class _Merger:
     def _changed_in_parent(self, ids: IntArray, of_nodes: bool) -> IntArray:
         """Return the entities with changed properties or labels, or with new relationships.
 
-        A hidden property does not count: its user could delete the entity in the parent, too.
+        Changes to hidden properties are ignored, since the user could also delete the entity
+        directly in the parent.
         """
         base, parent, _ = self._planned.visible.views
         self._check()
@@ -334,7 +339,10 @@ def drop_rule(write_set: WriteSet, rule: Rule) -> None:
 
 
 def _define(write_set: WriteSet, rule: Rule) -> None:
-    """Add the creation of a rule. An index that the parent's rules cover is passed over."""
+    """Add a step that creates an index or constraint.
+
+    An index is skipped if the parent already has an equivalent one.
+    """
     if isinstance(rule, ConstraintInfo):
         write_set.create_constraint(rule.spec)
     else:

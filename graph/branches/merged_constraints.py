@@ -1,7 +1,7 @@
-"""Finds all that the data of a merge breaks of its constraints, and resolves duplicates.
+"""Finds the constraint violations in the data of a merge, and resolves duplicates.
 
-The data is applied to a fork of the parent without constraints. Each constraint holds on a side
-that has it, so only the entities that differ from that side are looked at.
+The data is applied to a fork of the parent without constraints. Each constraint is known to hold in
+the parent or in the branch, so only the entities that differ from that side are checked.
 
 A *duplicate* is a unique key that one entity has in the parent, and another one in the branch. If a
 side is told to win, the other side's entity gives way:
@@ -141,7 +141,10 @@ def _invalid_rows(rule: ConstraintInfo, columns: list[Vector]) -> list[int] | In
 def _shared_keys(
     planned: BranchMerge, rule: ConstraintInfo, side: Root, merged: Root, changed: IntArray
 ) -> Iterator[Conflict]:
-    """Yield the conflicts of a uniqueness constraint. Only ``changed`` differ from ``side``."""
+    """Yield the violations of a uniqueness constraint in ``merged``.
+
+    The constraint holds in ``side``, from which only the entities ``changed`` differ.
+    """
     index, of_nodes = side.schema.indexes[rule.name], rule.entity == NODE
 
     def keys_in(root: Root, ids: IntArray) -> Iterator[tuple[int, Any]]:
@@ -176,13 +179,14 @@ class _Resolution:
     def __init__(self, planned: BranchMerge, winner: Winner, merged: Root) -> None:
         self._planned, self._winner, self._merged = planned, winner, merged
         self._values: dict[tuple[bool, str], dict[int, Any]] = {}
-        self._labels: dict[tuple[bool, str], list[int]] = {}  # True: to add
+        self._labels: dict[tuple[bool, str], list[int]] = {}  # nodes, by (whether to add, label)
         self._folded: dict[int, int] = {}  # maps each removed duplicate to its surviving node
-        self._deleted: list[int] = []  # relationships
+        self._deleted: list[int] = []  # the relationships to delete
 
     def of(self, conflicts: list[Conflict]) -> WriteSet:
         duplicates = [each for each in conflicts if each.reason is Reason.DUPLICATE]
-        # Relationships come first, since those of a folded node get new ids.
+        # Resolve duplicate relationships first, since combining two nodes gives the moved
+        # relationships new ids.
         of_nodes, taken = all(each.of_nodes for each in duplicates), set[int]()
         for _, is_node, theirs, _, ours, rule in duplicates:
             assert ours is not None and theirs is not None and isinstance(rule, ConstraintInfo)
@@ -206,7 +210,7 @@ class _Resolution:
             self._labels.setdefault((False, rule.label), []).append(loser)
         elif parent.has_node(winner):
             self._fold(loser, winner, overwrites=False)
-        else:  # the parent's clients know its id
+        else:  # keep the parent's node, since the parent's clients know its id
             self._fold(winner, loser, overwrites=True)
 
     def _fold(self, source: int, target: int, *, overwrites: bool) -> None:

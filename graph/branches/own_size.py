@@ -1,7 +1,7 @@
 """The size of one root's contents, excluding data that other roots added to shared parts.
 
 Heaps only grow, and all forks write to the same ones. So they also hold the values of branches, of
-the past and of refused writes.
+historical states and of refused writes.
 """
 
 from __future__ import annotations
@@ -15,13 +15,16 @@ __all__ = ["measured_bytes", "shared_bytes"]
 
 
 def shared_bytes(root: Root) -> int:
-    """An upper bound of ``measured_bytes``, with heaps and indexes whole. It reads no data."""
+    """An upper bound of ``measured_bytes`` that counts shared heaps and indexes in full.
+
+    No data is read.
+    """
     size = counted_bytes(root) + sum([cells.heap.size_bytes for cells in _heap_owners(root)])
     return size + root.search_bytes()
 
 
 def measured_bytes(root: Root) -> int:
-    """Estimate a root's nodes, relationships, properties and indexes, by a pass over its cells."""
+    """Estimate the bytes of a root's entities, properties and indexes, by scanning its cells."""
     size = counted_bytes(root) + sum(cells.used_heap_bytes() for cells in _heap_owners(root))
     refresh_searches(root)
     return size + root.search_bytes()

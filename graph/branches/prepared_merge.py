@@ -1,8 +1,8 @@
-"""A merge that was worked out on an earlier state of its parent, which has taken writes since.
+"""A merge that was planned on an earlier state of the parent, which has been written since.
 
-Its write sets are still right if the parent has changed none of their entities, and not its schema.
-In the log they come behind those writes. To apply a large merge to the newer parent would take as
-long again. So the parent's own changes, which are few, are applied to the merged root instead, as
+The merge's write sets are still valid if the parent has changed neither their entities nor its
+schema. In the log, they come after the parent's new writes. Applying a large merge to the newer
+parent would repeat the work. So the parent's few changes are applied to the merged root instead, as
 for any long write (``storage/write_fork.py``).
 """
 
@@ -26,18 +26,19 @@ __all__ = ["PreparedMerge"]
 
 @dataclass(slots=True)
 class PreparedMerge:
-    """The write sets of a merge into ``start``. ``merged`` is a fork of that with them applied."""
+    """The write sets of a merge into ``start``. ``merged`` is the result, on a fork."""
 
     start: Root
     write_sets: list[WriteSet]
-    keys: list[ConflictKeys]  # of each write set
+    keys: list[ConflictKeys]  # the conflict keys of each write set
     merged: Root | None = None
-    encoded: tuple[bytes, ...] = ()  # each write set, if ``merged`` is given
+    encoded: tuple[bytes, ...] = ()  # the encoded write sets, if ``merged`` is given
 
     def catch_up(self, parent: Root) -> bool:
         """Return whether the write sets are right for ``parent``, which descends from ``start``.
 
-        If so, ``merged`` is then ``parent`` with the write sets applied, or None. Call it once.
+        If they are, ``merged`` becomes ``parent`` with the write sets applied, or None if that
+        result is not available. Call this method only once.
         """
         if parent.schema is not self.start.schema:
             return False

@@ -24,14 +24,14 @@ __all__ = ["index_from", "own_bytes", "unfilled_index"]
 
 T = TypeVar("T")
 
-# Python's objects for a chunk or group, for one of its edits, and for its place in a dictionary.
+# The overhead in bytes of the Python objects for a chunk or group, an edit, and a dictionary slot.
 _PIECE_BYTES = 400
 _EDIT_BYTES = 120
 _SLOT_BYTES = 40
 
 
 def index_from(lender: Root, root: Root, info: IndexInfo) -> Index | None:
-    """Give ``root`` entries that share the segments of a related root, and return their index.
+    """Give ``root`` a search index that reuses the segments of the related root ``lender``.
 
     Returns None if ``lender`` has no such search index, or if ``root`` has changed much.
     """
@@ -80,7 +80,7 @@ def _own_parts(
     """Return the bytes of the mapping ``new``, and (old, new) pairs of its unshared parts."""
     if isinstance(new, Unopened):
         return new.size_bytes, []
-    # Another thread may write to either.
+    # Copy both mappings, since another thread may write to them.
     before = {} if isinstance(old, Unopened) else old.copy()
     pairs = [(before.get(n), part) for n, part in new.copy().items() if before.get(n) is not part]
     return _SLOT_BYTES * len(new), pairs

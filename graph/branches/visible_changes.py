@@ -1,7 +1,8 @@
 """The part of a branch's changes that one user sees.
 
 A merge compares values, so its outcome could confirm a guess at a hidden one. Therefore only
-visible changes are compared with the parent, and a user cannot merge a branch that has others.
+visible changes are compared with the parent, and a user cannot merge a branch that has hidden
+changes.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ class VisibleChanges:
             self._sides = [Visibility(root, read_rules(restrictions)) for root in sides]
 
     def of(self, changed: EntityDiff, of_nodes: bool) -> EntityDiff:
-        """The changes whose entities and properties are hidden on none of the three sides."""
+        """Return the changes that the user can see in the base, the parent and the branch."""
         if not self._sides:
             return changed
 

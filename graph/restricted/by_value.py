@@ -1,4 +1,4 @@
-"""Evaluates a rule that has property conditions, for many entities or for one."""
+"""Evaluates a property-based access rule, for many entities or for one."""
 
 from __future__ import annotations
 
@@ -20,19 +20,21 @@ __all__ = ["ValueJudge"]
 Test = Callable[[int], bool]
 _Verdicts = npt.NDArray[np.int8]
 
-# A view asks about an entity for each property that it reads, so verdicts are cached.
+# The cache size for single-entity checks. A view checks an entity for each property that it reads.
 _SINGLE_VERDICTS_MAX = 4_096
-# The cache for arrays has a byte for each id. It is made at the first question about this many
-# ids that does not continue a scan, and only if one in ``_IDS_PER_ENTITY_MAX`` ids is in use.
+# The cache for bulk checks has one byte per id. It is allocated by the first check of at least
+# ``_CACHED_ROWS_MIN`` ids that does not continue an ascending scan, and only if at least one in
+# ``_IDS_PER_ENTITY_MAX`` ids is in use.
 _CACHED_ROWS_MIN = 512
 _IDS_PER_ENTITY_MAX = 8
-# The cache for strings has a byte for each code, so a small question does not make a large one.
+# The cache for strings has one byte per dictionary code. It is skipped if there are more codes per
+# checked row than this, so that a small check does not allocate a large cache.
 _CODES_PER_ROW_MAX = 256
 _UNKNOWN, _REFUSED, _ALLOWED = 0, 1, 2
 
 
 class ValueJudge:
-    """The verdicts of one rule on nodes or on relationships. It is valid until a root changes.
+    """Evaluates and caches one access rule for nodes or relationships, until a root changes.
 
     Labels and values are those of ``judged``. Types come from ``root``, which also has the
     relationships that the transaction has created.
@@ -44,8 +46,8 @@ class ValueJudge:
         self._judged = judged
         self._root = root
         self._verdicts: _Verdicts | None = None
-        self._scanned_to = -1  # the last id of the last large question
-        # By the code of a string in the dictionary that was last met.
+        self._scanned_to = -1  # the last id of the previous large batch
+        # For each condition: the last string dictionary seen, and the result for each of its codes.
         self._text_verdicts: dict[PropertyCondition, tuple[Dictionary, _Verdicts]] = {}
         self._single_verdicts: dict[int, bool] = {}
         self._case_tests: list[tuple[Test, bool]] | None = None
@@ -53,7 +55,8 @@ class ValueJudge:
     def mask(self, ids: IntArray) -> BoolArray:
         """Return a mask of the entities that the rule allows."""
         if len(ids) >= _CACHED_ROWS_MIN and self._verdicts is None:
-            if ids.item(-1) > ids.item(0) > self._scanned_to:  # no id seems to have come twice
+            # This looks like an ascending scan, which repeats no id and needs no cache.
+            if ids.item(-1) > ids.item(0) > self._scanned_to:
                 self._scanned_to = ids.item(-1)
                 return self._evaluate(ids)
             root = self._root

@@ -1,8 +1,8 @@
 """Estimated counts of what a restricted user sees, for choosing between plans.
 
-The root's own counts would show in EXPLAIN, and in the order of a plan's steps. Exact counts of a
-view take a scan, which is too expensive for a small statement. So counts are estimated from a
-sample of the view, and are exact if the sample covers everything.
+The root's real counts would leak hidden data through EXPLAIN and the order of a plan's steps. Exact
+counts of a view take a scan, which is too expensive for a small statement. So counts are estimated
+from a sample of the view, and are exact if the sample covers everything.
 """
 
 from __future__ import annotations
@@ -85,7 +85,7 @@ class _ViewEstimates:
         if not keys:
             return (0, 0) if count == len(ids) else (1, 1)
         size, different = count * len(keys) // len(ids), len(set(keys))
-        # The fewer values a sample repeats, the more there are outside it.
+        # Extrapolate: the fewer keys repeat in the sample, the more distinct keys lie outside it.
         once = max(2 * different - len(keys), 0)
         return size, round(len(keys) * different / (len(keys) - once + once * len(keys) / size))
 

@@ -71,7 +71,7 @@ class RestrictedIndexReads(RestrictedReads):
         return self._root.serving_index(info)
 
     def search_parts(self, index: Index) -> Parts:
-        """Return the parts, hidden entities included. A vector search scores through this view."""
+        """Return all segments, unfiltered. A vector search drops hidden entities when scoring."""
         return self._root.search_parts(index)
 
     def fulltext(self, index: IndexInfo, before_long_step: Callable[[], None]) -> FulltextReader:
@@ -136,7 +136,11 @@ class RestrictedIndexReads(RestrictedReads):
     def index_walk(
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any]
     ) -> Iterator[int]:
-        """Like ``Root.index_walk``, for generated code. Raises ``NeedsRootError`` if it is slow."""
+        """Like ``Root.index_walk``, for generated code.
+
+        Raises ``NeedsRootError`` if hidden values must sort as null, or too many hidden entries
+        must be skipped.
+        """
         if self._sorts_hidden_as_null(index, shape, values):
             raise NeedsRootError
         test = self._visible.value_test(index.top_keys, index.entity == NODE)
@@ -161,8 +165,8 @@ class RestrictedIndexReads(RestrictedReads):
     def _sorts_hidden_as_null(
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any]
     ) -> bool:
-        """Whether a range includes members without a value, and a value may be hidden."""
-        # Plans have no composite index with values that may be hidden (``ReadRules.lists``).
+        """Whether the range includes nulls, and hidden values may have to be sorted among them."""
+        # The planner never gets a composite index whose values may be hidden (``ReadRules.lists``).
         if not shape.missing or index.properties[1:] or shape.bounds(values)[0]:
             return False
         return self._visible.may_hide(index.top_keys[0], index.entity == NODE, index.label)

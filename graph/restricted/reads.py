@@ -35,12 +35,13 @@ _PAGE_ROWS_MAX = 65_536
 # The maximum number of labels or types that each get their own scan, which stops at the first
 # match. More names are counted together in one scan.
 _SCANNED_NAMES_MAX = 16
-# Relationships, visible or not, that an expansion holds at a time, unless one node has more.
+# The maximum number of relationships, including hidden ones, that an expansion reads at a time. A
+# single node with more relationships is still read whole.
 _EXPAND_ROWS_MAX = 262_144
 
 
 def pages(scan: Callable[[int, int], Page]) -> Iterator[IntArray]:
-    """Yield all that ``scan(start, limit)`` finds, in pages that grow and are not empty."""
+    """Yield all results of ``scan(start, limit)`` in non-empty pages of increasing size."""
     start: int | None = 0
     size = _PAGE_ROWS_MIN
     while start is not None:
@@ -152,7 +153,7 @@ class RestrictedReads(CheckedWrites):
         return count, ends
 
     def _count_types(self) -> IntArray:
-        """Scan for ``_type_counts``: a row for each type."""
+        """Scan the visible relationships, and return a row (count, ends) for each type."""
         root, names = self._root, self._root.type_names
         counts, loops = np.zeros((2, len(names)), dtype=np.int64)
         for ids in pages(partial(self.scan_relationships, None)):
@@ -165,7 +166,7 @@ class RestrictedReads(CheckedWrites):
     # ----------------------------------------------------------------- scans and membership
 
     def scan_nodes(self, label: str | None, start: int, limit: int) -> Page:
-        """Like ``Root.scan_nodes``, but a page before the last may be short, or empty."""
+        """Like ``Root.scan_nodes``, but any page may be short or empty, not only the last."""
         root, size = self._root, max(limit, _PAGE_ROWS_MIN)
         found = [root.scan_nodes(source, start, size) for source in self._sources(label)]
         if not found:
@@ -180,7 +181,10 @@ class RestrictedReads(CheckedWrites):
         return _trimmed(ids[mask], end, limit)
 
     def _sources(self, label: str | None) -> list[str | None]:
-        """Labels with few nodes, among which are all visible nodes that have ``label``."""
+        """Return the labels to scan to find all visible nodes with ``label`` (None: all nodes).
+
+        These are the user's granted labels, if those have fewer nodes than ``label`` has.
+        """
         root, rule = self._root, self._visible.rules.nodes
         if not self._visible.follows_labels:
             return [label]
@@ -205,7 +209,7 @@ class RestrictedReads(CheckedWrites):
         return ids[:: max(-(-len(ids) // limit), 1)]
 
     def scan_relationships(self, type: str | None, start: int, limit: int) -> Page:
-        """Like ``Root.scan_relationships``, but a page before the last may be short, or empty."""
+        """Like ``Root.scan_relationships``, but any page may be short or empty."""
         if self._visible.types(None if type is None else (type,)) == ():
             return _EMPTY, None
         ids, end = self._root.scan_relationships(type, start, max(limit, _PAGE_ROWS_MIN))
@@ -239,7 +243,7 @@ class RestrictedReads(CheckedWrites):
         return self._root.label_sets(self._or_absent(ids, self._visible.nodes(ids), True))
 
     def _or_absent(self, ids: IntArray, mask: BoolArray, of_nodes: bool) -> IntArray:
-        """The ids where ``mask`` is true, and elsewhere one that the root has not given out."""
+        """Replace the ids where ``mask`` is false by an unused id, which reads as nonexistent."""
         if mask.all():
             return ids
         root = self._root

@@ -24,7 +24,7 @@ class ReadRules:
             for key in {None, *(each.key for each in given)}:
                 rule = restrictions.rule(GraphAction.READ, of_nodes=of_nodes, key=key)
                 self._keys[of_nodes, key] = None if _implies(found, rule) else rule
-        # For relationships and for nodes: whether one that is visible can have a hidden property.
+        # Indexed by ``of_nodes``: whether a visible entity can have a hidden property.
         self.hides_keys = tuple(
             any(rule for place, rule in self._keys.items() if place[0] is of_nodes)
             for of_nodes in (False, True)
@@ -44,7 +44,7 @@ class ReadRules:
         return keys.get((of_nodes, key), keys[of_nodes, None])
 
     def may_hide(self, key: str, of_nodes: bool, name: str) -> bool:
-        """Whether a visible entity with the label or type ``name`` can hide this property."""
+        """Whether ``key`` may be hidden on a visible entity with the label or type ``name``."""
         rule = self.key(key, of_nodes)
         if rule is None or not of_nodes:
             return rule is not None and not rule.allows((name,))
@@ -54,8 +54,8 @@ class ReadRules:
         """Whether an index or constraint is listed for the user and available to the planner.
 
         An index or constraint is omitted if it names a label, type or key of which the user can
-        never see anything. So is a composite index whose entries could be in another order without
-        hidden values.
+        never see anything. A composite index is also omitted if hidden values could affect the
+        order of its entries.
         """
         of_nodes = rule.entity == NODE
         names = rule.labels if isinstance(rule, IndexInfo) else (rule.label,)

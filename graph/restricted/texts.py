@@ -38,7 +38,8 @@ def visible_texts(whole: FulltextReader, view: GraphReads, visible: Visibility) 
     keys = (EVERY, *view.key_names.names) if info.whole else ()
     if not any(visible.may_hide(key, info.entity == NODE, info.label) for key in keys):
         return _VisibleReader(whole, view, visible)
-    # An index on all properties has one text for each entity, including hidden properties.
+    # An index on all properties mixes hidden and visible properties in one text per entity. So
+    # build a temporary index of the visible texts.
     own, size = Filling(), 0
     for ids in members_of(view, index.info):
         if size + len(ids) > _OWN_DOCUMENTS_MAX:
@@ -103,7 +104,10 @@ class _VisibleField(Field):
             step = max(step // 8, 1)
 
     def _live_documents(self, sample: IntArray) -> tuple[IntArray, IntArray]:
-        """The ids and lengths at ascending places, which are counted through all segments."""
+        """Return the ids and lengths of the live documents in ``sample``.
+
+        ``sample`` has ascending positions in the concatenation of all segments.
+        """
         ids, lengths, first = [], [], 0
         for segment, live, _, _ in self._parts:
             start, stop = sample.searchsorted((first, first + segment.size))
@@ -133,5 +137,5 @@ class _VisibleField(Field):
         return ids[self._shown(ids)]
 
     def rarity(self, documents: int) -> float:
-        # An estimated number of all documents may be less than that of some.
+        # The total number of documents is an estimate, so a term's exact count may exceed it.
         return super().rarity(min(documents, self.documents))

@@ -47,20 +47,20 @@ __all__ = [
 SHARED = (
     "database",
     "dangling",  # nodes that the transaction itself has deleted
-    "degree_bounds",  # it only chooses between ways to the same relationships
-    "degree_max",  # it only sizes the pieces of an expansion
+    "degree_bounds",  # used only to choose between equivalent access paths
+    "degree_max",  # used only to size the batches of an expansion
     "key_id",
     "key_names",
     "label_id",
     "label_names",
-    "has_short_values",  # it only sizes chunks
-    "may_be_large",  # it only sizes chunks
+    "has_short_values",  # used only to size batches
+    "may_be_large",  # used only to size batches
     "next_node_id",
     "next_relationship_id",
-    "projections",  # graph/gds decides who may use which
+    "projections",  # ``graph/gds`` checks the access to each projection
     "range_index",
-    "rows_as_objects",  # it only sizes chunks
-    "rows_that_fit",  # it only sizes chunks
+    "rows_as_objects",  # used only to size batches
+    "rows_that_fit",  # used only to size batches
     "schema",  # for lookups by name; listings of indexes use ``indexes()``
     "triggers",  # listing them needs a privilege that implies seeing everything
     "type_id",
@@ -187,7 +187,10 @@ class RestrictedRoot(RestrictedIndexReads):
         return self._root.node_degree(node, direction, types)
 
     def each_node(self, label: str | None) -> Iterator[int]:
-        """Like ``Root.each_node``, for generated code. Raises ``NeedsRootError`` if it is slow."""
+        """Like ``Root.each_node``, for generated code.
+
+        Raises ``NeedsRootError`` after too many pages without a visible node.
+        """
         start: int | None = 0
         empty = 0
         while start is not None:
@@ -202,7 +205,7 @@ for _name in SHARED:
 
 
 class _CheckedRoot(CheckedWrites):
-    """A root of which the user sees everything, and may not change everything."""
+    """Wraps a root for a user who may read everything, but whose writes are restricted."""
 
     __slots__ = ()
 
@@ -217,13 +220,14 @@ def _if(test: Test, read: Callable[[int], Any], owner: int) -> Any:
 def restricted(root: Root, restrictions: Restrictions | None, *, writes: bool) -> Root:
     """Wrap ``root`` in a view for one transaction, or return it unchanged if none is needed.
 
-    ``writes`` says whether the transaction may change the graph. A view stays as it is.
+    ``writes`` says whether the transaction may change the graph. If ``root`` is already a view, it
+    is returned unchanged.
     """
     if restrictions is None or isinstance(root, CheckedWrites):
         return root
     if restrictions.hides:
         view: GraphReads = RestrictedRoot(root, restrictions)
-        return cast(Root, view)  # a transaction also applies write sets to it
+        return cast(Root, view)  # typed as ``Root`` since transactions also write to it
     return cast(Root, _CheckedRoot(root, restrictions)) if writes else root
 
 
@@ -233,14 +237,17 @@ def stored_root(root: GraphReads) -> Root:
 
 
 def rules_by_data(root: object) -> ReadRules | None:
-    """The rules of a view, if any other view of the same data with them would show the same."""
+    """Return a view's rules if they and the current data alone decide what is visible.
+
+    Returns None if ``root`` is not a view, or if the transaction's own writes affect visibility.
+    """
     if isinstance(root, RestrictedRoot) and root._visible.follows_data and not root.dangling:
         return root._visible.rules
     return None
 
 
 def rules_by_names(root: object) -> ReadRules | None:
-    """The rules of a view, if present labels, types and keys alone decide what it shows."""
+    """Return a view's rules if visibility depends only on current labels, types and keys."""
     if isinstance(root, RestrictedRoot) and root._visible.follows_names and not root.dangling:
         return root._visible.rules
     return None

@@ -52,15 +52,15 @@ class Visibility:
         # The transaction's own writes, which might otherwise be hidden. A key maps to the entities
         # on which it set that property, and None to the entities that it created.
         self._own: dict[tuple[bool, str | None], Bitmap] = {}
-        self._tests: dict[int, Test] = {}  # by the identity of a rule, until the root changes
-        self._judges: dict[int, ValueJudge] = {}  # likewise
+        self._tests: dict[int, Test] = {}  # cached by ``id(rule)`` until the root changes
+        self._judges: dict[int, ValueJudge] = {}  # cached in the same way
 
     def fork(self, root: Root) -> Visibility:
         """Copy this state for a fork of the root."""
         twin = Visibility(root, self.rules)
         if self._original is not None:
             twin._original = self._original.fork()
-        # Neither side owns the chunks that both now share.
+        # Give both copies new epochs, so that neither writes to the shared chunks in place.
         twin._own = {place: ids.copy(Epoch()) for place, ids in self._own.items()}
         self._own = {place: ids.copy(Epoch()) for place, ids in self._own.items()}
         return twin
@@ -69,7 +69,7 @@ class Visibility:
 
     @property
     def judged(self) -> Root:
-        """The graph on which rules are evaluated, before the transaction changed what they test."""
+        """The root on which rules are evaluated: it has the original labels and tested values."""
         return self._original or self.root
 
     @property
@@ -79,12 +79,12 @@ class Visibility:
 
     @property
     def follows_data(self) -> bool:
-        """Whether the present data alone says what is visible, and no own write does."""
+        """Whether visibility depends only on the current data, not on the transaction's writes."""
         return self._original is None and not self._own
 
     @property
     def follows_names(self) -> bool:
-        """Whether present labels, types and keys alone say what is visible, and no value does."""
+        """Whether visibility depends only on current labels, types and keys, not on values."""
         return self.follows_data and not self.rules.condition_keys
 
     def keep_original_state(self) -> None:
@@ -104,7 +104,7 @@ class Visibility:
             self.note_change()
 
     def note_own(self, ids: IntArray, of_nodes: bool, key: str | None) -> None:
-        """Make entities visible, or with a ``key`` that property of theirs."""
+        """Let the transaction see the entities it created, or (with ``key``) a property it set."""
         self._own.setdefault((of_nodes, key), Bitmap(Epoch())).add(pieces(distinct(ids)))
 
     def note_change(self) -> None:
@@ -126,13 +126,18 @@ class Visibility:
         return not self.rules.relationships.allows_all or self.hides_nodes()
 
     def may_hide(self, key: str, of_nodes: bool, name: str) -> bool:
-        """Whether a visible entity with the label or type ``name`` can hide this property."""
+        """Whether ``key`` may be hidden on a visible entity with the label or type ``name``."""
         if self.follows_labels:
             return self.rules.may_hide(key, of_nodes, name)
-        return self.rules.key(key, of_nodes) is not None  # the node may have got the label just now
+        # Ignore ``name``: this transaction may have added the label, and rules use the old labels.
+        return self.rules.key(key, of_nodes) is not None
 
     def splits_types(self) -> bool:
-        """Whether relationships of one type may differ: by a value, or as the transaction's own."""
+        """Whether relationships of the same type may differ in visibility.
+
+        They may if a rule tests a property, or if the transaction has created relationships that
+        its rules would hide.
+        """
         return (False, None) in self._own or bool(self.rules.relationships.condition_keys)
 
     def types(self, types: tuple[str, ...] | None) -> tuple[str, ...] | None:
@@ -167,7 +172,8 @@ class Visibility:
             known = self.root.type_names.ids
             allowed = np.full(len(known) + 1, rule.granted is None)
             allowed[[known.get(name, -1) for name in rule.granted or ()]] = True
-            allowed[[-1, *[known.get(name, -1) for name in rule.denied]]] = False  # -1: no type
+            # Index -1 stands for unknown types and for relationships that do not exist.
+            allowed[[-1, *[known.get(name, -1) for name in rule.denied]]] = False
             return allowed[self.root.relationship_types(ids)]
         if len(ids) <= _FEW_IDS:
             return np.array([*map(self._label_test(rule), ids.tolist())], dtype=np.bool_)

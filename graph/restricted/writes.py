@@ -57,7 +57,7 @@ class _WriteStep(NamedTuple):
     names: tuple[str, ...] = ()  # the labels or the type that it creates, sets or removes
     keys: tuple[str, ...] = ()  # the properties that it sets or removes
     values: Any = None  # a vector or a single value; a creation has one for each key
-    ends: IntArray = _NO_IDS  # of new relationships
+    ends: IntArray = _NO_IDS  # the end nodes of new relationships
 
 
 def _ids(*ids: int) -> IntArray:
@@ -156,7 +156,7 @@ class CheckedWrites:
             raise self._without_hidden(error) from None
 
     def _keep_original_state(self, changes: list[_WriteStep]) -> None:
-        """Ensure that the entities in ``changes`` are checked by original labels and values."""
+        """Preserve the original labels and values for access checks, before ``changes`` apply."""
         actions = {change.action for change in changes if change.of_nodes}
         if actions - {GraphAction.CREATE, GraphAction.SET_PROPERTY} or len(actions) > 1:
             self._visible.keep_original_state()
@@ -195,7 +195,10 @@ class CheckedWrites:
     def _names_of(
         self, ids: IntArray, of_nodes: bool, changes: list[_WriteStep]
     ) -> Iterable[tuple[str, ...]]:
-        """The labels or types by which entities are judged, also those that ``changes`` create."""
+        """Return the labels or the type of the first existing entity among ``ids``.
+
+        The types of any relationships among ``ids`` that ``changes`` create are included, too.
+        """
         if of_nodes or not len(ids):
             return map(self._visible.judged.labels_of, ids[:1].tolist())
         numbers = self._root.relationship_types(ids)
@@ -230,7 +233,7 @@ class CheckedWrites:
                 if known(name) is None:
                     what = "node label" if change.of_nodes else "relationship type"
                     raise forbidden(f"Using the new {what} `{name}`", f"CREATE NEW {what.upper()}")
-        # A key becomes known even if its value is null.
+        # A key enters the catalog even if its value is null.
         keys = change.values if change.action is GraphAction.CREATE else change.keys
         for key in () if may.new_keys else keys:
             if root.key_id(key) is None and not (key == LOCK_KEY and _is_null(change.values)):
@@ -261,7 +264,7 @@ class CheckedWrites:
                 )
 
     def _check_readable(self, change: _WriteStep) -> None:
-        """Refuse to set a hidden property of an existing entity, if the user may not."""
+        """Refuse to set a hidden property of an existing entity, unless ``sets_hidden`` is on."""
         if self._restrictions.sets_hidden or change.action is not GraphAction.SET_PROPERTY:
             return
         (key,), ids, root = change.keys, change.ids, self._root

@@ -21,10 +21,10 @@ Adjacency and indexes are rebuilt from the tables: they are larger than what the
 Measured on 100,000 nodes with seven properties and 500,000 relationships (33 MB): Zstandard 1 gives
 13.9 MB in 0.15 s and gives it back in 0.08 s, zlib 1 15.6 MB in 0.58 and 0.18 s; higher levels cost
 more than they save. Version 1 had zlib in its place and is still read. Version 3 lists constraints
-in META; it is written only if there is an index or constraint that version 2 cannot tell, so that a
+in META; it is written only if there is an index or constraint that version 2 cannot hold, so that a
 server of an older release can take an image for as long as nobody uses what it does not know.
 Version 4 adds labels and options of vector and full-text indexes, and is written if there is one.
-Version 5 has the change log in CHANGES, if there is one: where it stands, and then its segments.
+Version 5 has the change log in CHANGES, if there is one: its position, and then its segments.
 Version 6 has the graph catalog in PROJECTIONS, and is written if that is not empty.
 Version 7 has TRIGGERS, a section for each, and is written if there is one.
 Version 8 is written for a graph type, whose constraints have a sixth text in META. Older releases

@@ -71,7 +71,7 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
 
 
 def _names_in(root: Root, write_set: WriteSet) -> Iterator[tuple[str, str]]:
-    """Yield the labels and types that a write set's events may show, each after its entity."""
+    """Yield (entity kind, name) for each label or type that a write set's events may show."""
     nodes, relationships = [np.empty(0, np.int64)], [np.empty(0, np.int64)]
     for op in write_set.operations:
         if isinstance(op, CreateNodes):
@@ -168,7 +168,7 @@ class _Capturing:
     def _columns(
         self, names: set[str] | None, ids: IntArray, *, of_nodes: bool
     ) -> dict[str, Vector]:
-        """The property columns that any of ``ids`` has a value in, of ``names`` or of all keys."""
+        """Read the properties ``names`` (None: all) of ``ids``, omitting all-null columns."""
         root, found = self._root, {}
         read = root.node_property if of_nodes else root.relationship_property
         held = (key for key, _ in root.keys_held(ids, of_nodes=of_nodes))

@@ -36,7 +36,7 @@ __all__ = ["CREATED", "DELETED", "UPDATED", "LoggedTransaction"]
 
 CREATED, UPDATED, DELETED = "c", "u", "d"
 
-# Entities whose events are made together.
+# The batch size, in entities, for building events.
 _PAGE = 256
 _OF_NODES = (CreateNodes, SetNodeProperty, AddLabel, RemoveLabel, DeleteNodes)
 _OF_RELATIONSHIPS = (CreateRelationships, SetRelationshipProperty, DeleteRelationships)
@@ -104,7 +104,7 @@ class LoggedTransaction:
                 "elementId": shown.element_id,
                 "eventType": "n",
                 "operation": _operation(first, last),
-                "labels": list((first or shown).labels),  # those before an update, as in Neo4j
+                "labels": list((first or shown).labels),  # the old labels, as in Neo4j
                 "keys": self._keys_of(shown),
                 "state": states,
             }

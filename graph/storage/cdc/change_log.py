@@ -7,11 +7,11 @@ before-images (``change_capture.py``).
 
 A log is never changed in place: ``appended`` gives another one that shares nearly all of it. The
 newest transactions are kept as they are, the older ones compressed in segments. When there are too
-many bytes, the oldest segment is dropped, on every server with the same transaction.
+many bytes, the oldest segment is dropped, which happens at the same transaction on every server.
 
-A position is a number and the name of a *timeline*. A timeline begins where a copy of the database
-goes on by itself: a position that another copy has given out later is not taken for one of this
-log.
+A position is a transaction number and the name of a *timeline*. A new timeline begins when a copy
+of the database diverges from its source. So a position that another copy has issued since then is
+not mistaken for a position in this log.
 """
 
 from __future__ import annotations
@@ -133,7 +133,7 @@ class LogSettings:
 
 @dataclass(frozen=True, slots=True)
 class ChangeLog:
-    """An immutable log of captured transactions. ``next`` numbers the next one."""
+    """An immutable log of captured transactions. ``next`` is the next transaction's number."""
 
     mode: str = OFF
     following: str = ""
@@ -144,7 +144,7 @@ class ChangeLog:
 
     @property
     def first(self) -> int:
-        """The number of the oldest transaction that is kept, or of the next one."""
+        """The number of the oldest retained transaction, or ``next`` if the log is empty."""
         return self.segments[0].first if self.segments else self.next - len(self.newest)
 
     @property
@@ -174,7 +174,7 @@ class ChangeLog:
             return self
         if not write_set.projections:
             return self.appended(encoded)
-        # Projections are no changes of the graph, and a database that follows has its own.
+        # Omit projections: they do not change the graph, and a following database has its own.
         rest = replace(write_set, projections=())
         return self if rest.empty else self.appended(encode(rest))
 
@@ -196,13 +196,14 @@ class ChangeLog:
     def with_timeline(self, name: int) -> ChangeLog:
         """Return the log with a new timeline, for a copy of the database that diverges."""
         if self.mode == OFF:
-            return self  # no position is valid
+            return self  # a disabled log has no valid positions
         return replace(self, timelines=(*self.timelines, (self.next, name))[-_TIMELINES_MAX:])
 
     def restored(self, copy: ChangeLog) -> ChangeLog:
         """Return the log after a restore from a backup whose change log was ``copy``.
 
-        A database that follows another one has its graph and its log from there.
+        A database that follows another one takes over the backup's log position along with its
+        graph.
         """
         if self.following:
             return replace(copy, following=self.following, segments=(), newest=())
@@ -228,9 +229,7 @@ class ChangeLog:
         return self.timelines[-1][1] if self.timelines else 0
 
     def has(self, number: int, timeline: int) -> bool:
-        """Whether the position (``number``, ``timeline``) was given out by this
-        log or its ancestor.
-        """
+        """Whether this log or an ancestor has issued the position (``number``, ``timeline``)."""
         names = [name for _, name in self.timelines]
         if timeline not in names:
             return False

@@ -16,9 +16,9 @@ from neo4j.time import DateTime
 __all__ = ["ChangeMetadata"]
 
 # A property cannot hold a map, so a value is encoded as one of these tags and a payload.
-_MAP: Final = "map"  # then the number of entries, and each key with its value
-_LIST: Final = "list"  # then the number of elements, and the elements
-_PLAIN: Final = "value"  # then the value
+_MAP: Final = "map"  # followed by the number of entries, and each key with its value
+_LIST: Final = "list"  # followed by the number of elements, and the elements
+_PLAIN: Final = "value"  # followed by the value
 
 
 @dataclass(frozen=True, slots=True)

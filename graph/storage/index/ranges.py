@@ -125,8 +125,8 @@ class RangeShape:
         equal: the number of leading properties that must equal a value.
         low, high: whether there is a value that bounds the next property, as ``>`` or ``<`` does.
         prefix: in place of bounds, there is a string that the next property starts with.
-        guard: there is the value of a predicate; if it is false or null, the range is empty.
-        branches: the range is narrowed to the span of these, from the first key to the last.
+        guard: a predicate's value is passed, too; if it is false or null, the range is empty.
+        branches: alternative subranges; the range is narrowed to the span that covers them all.
         missing: if it is not 0 and the range is the whole index, members without the first property
             are included where ORDER BY puts null, sorted by this number of properties.
     """

@@ -95,7 +95,8 @@ class Field:
         self._located: dict[str, list[tuple[LiveSegment, npt.NDArray[np.uint32]]]] = {}
         # The number of documents that have the property.
         self.documents = sum([part.sums[2 * place] for part in parts])
-        self.total = sum([part.sums[2 * place + 1] for part in parts])  # terms of all documents
+        # The number of terms in all documents together.
+        self.total = sum([part.sums[2 * place + 1] for part in parts])
 
     def _locate(self, term: str) -> list[tuple[LiveSegment, npt.NDArray[np.uint32]]]:
         """Return a term's postings in each part that has any, including dead documents."""

@@ -1,4 +1,4 @@
-"""The adjacency of stored roots of version 2, which have one for each type and direction.
+"""Reads and writes storage version 2, which has an adjacency for each type and direction.
 
 There, the entries of one type in a group of nodes are a part (``stored/parts.py``) of their own::
 
@@ -58,13 +58,13 @@ _TAIL_BIT = 1 << 62
 _TAIL_MAX = 1_024
 _PATCH_ENTRIES_MAX = 16
 
-# The parts of each adjacency by their groups. Outgoing ones are numbered by their types, and
-# incoming ones follow.
+# Stored parts, by adjacency number and then by group. An outgoing adjacency has its type id as its
+# number, and an incoming one has the type id plus the number of types.
 Sides = dict[int, dict[int, StoredPart]]
 
 
 class _LegacyGroup(NamedTuple):
-    """A group's part for each type, and whether its runs read from those."""
+    """A group's stored part for each type. ``is_opened`` says that its runs read these parts."""
 
     parts: dict[int, StoredPart]
     is_opened: bool
@@ -99,7 +99,7 @@ class _LegacyPiece(NamedTuple):
 
 
 class _ConvertedRun(AdjacencyRun):
-    """A run that is made from pieces when it is read, and again after the cache has dropped it."""
+    """A run that is converted from version 2 when it is read, and again after cache eviction."""
 
     __slots__ = ("_pieces",)
 
@@ -126,7 +126,10 @@ class _ConvertedRun(AdjacencyRun):
 
 
 def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> AdjacencyGroup:
-    """A group of three runs, so that forks which differ in their newest entries share the rest."""
+    """Open a version 2 group as up to three runs: its main runs, its tails and its patches.
+
+    Forks that differ only in their newest entries can then share the other runs.
+    """
     runs: list[_LegacyPiece] = []
     tails: list[_LegacyPiece] = []
     patches: list[_LegacyPiece] = []
@@ -218,7 +221,8 @@ def _write_group(entries: Entries, sink: Sink) -> Steps[dict[int, StoredPart]]:
     cuts = [*np.flatnonzero(np.diff(types, prepend=-1)).tolist(), len(types)]
     parts = {}
     for start, stop in pairwise(cuts):
-        # The run has the oldest entries in whole steps, so it is the same block after a few more.
+        # The run takes the oldest entries, in multiples of ``_TAIL_MAX``. So its block stays the
+        # same when a few entries are added.
         middle = stop - (stop - start) % _TAIL_MAX
         run, tail = np.sort(order[start:middle]), order[middle:stop]
         parts[types.item(start)] = _write_part(taken(entries, run), taken(entries, tail), sink)

@@ -22,7 +22,7 @@ __all__ = ["open_arrays", "write_arrays"]
 
 
 def _first_places(root: RootState) -> Sequence[tuple[int, CellTable[Any]]]:
-    """Each table with the place of its first name, descending."""
+    """Return each table with the sequence number of its first array, the highest first."""
     first_key = len(root.label_names) + 2
     return [
         (first_key + len(root.key_names), root.relationship_columns),
@@ -32,7 +32,10 @@ def _first_places(root: RootState) -> Sequence[tuple[int, CellTable[Any]]]:
 
 
 def write_arrays(root: RootState, side_count: int, sink: Sink, top: DirectoryWriter) -> Steps[None]:
-    """Write the arrays of a root. The number of its adjacencies is stored with their counts."""
+    """Write a root's arrays.
+
+    The format stores ``side_count``, the number of adjacencies, next to the number of arrays.
+    """
     makers: dict[int, Callable[[], Chunked]] = {}
     if root.alive.chunks:
         makers[0] = lambda: root.alive

@@ -25,7 +25,7 @@ __all__ = [
     "with_catalog_part",
 ]
 
-# Each change copies the table that it concerns, so the tables must stay small.
+# Each change copies the dictionaries of projections and of parts, so both must stay small.
 PROJECTIONS_MAX = 1_000
 PARTS_MAX = 10_000
 
@@ -124,8 +124,8 @@ class ProjectionCatalog:
     def changed(self, changes: Iterable[CatalogChange]) -> ProjectionCatalog:
         """Return the catalog after some changes.
 
-        Raises ``ConflictError`` if one was made for another state of its projection, or
-        ``LimitError``.
+        Raises ``ConflictError`` if a change does not fit the current state of its projection, and
+        ``LimitError`` if there would be too many projections or parts.
         """
         entries = dict(self.entries)
         for change in changes:

@@ -244,7 +244,7 @@ class IndexReads(Reads):
 
         Args:
             comparison: ``STARTS WITH``, ``ENDS WITH`` or ``CONTAINS``.
-            sizes: of how many different strings each array is.
+            sizes: the number of distinct strings that each successive array covers.
         """
         owner, yielded = self.serving_index(index), list[IntArray]()
         while True:

@@ -4,7 +4,7 @@ There is no fixed number of probes. A search reads the lists nearest to its quer
 number in each round. It skips the remaining lists once a round shows two things:
 
 * Hardly any of the round's vectors were near enough to be scored (``nearest.py`` counts them).
-* The round's vectors were clearly farther than earlier ones, so the order of the lists is telling.
+* The round's vectors were clearly farther than earlier ones, so the lists' ranking is reliable.
 
 Vectors without clusters, outdated centroids and selective filters fail these tests. The search then
 reads all lists, which costs time and not recall.

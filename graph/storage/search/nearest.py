@@ -71,7 +71,7 @@ def nearest(
 
     Args:
         vector: normalised by the index (``VectorIndex.normalised``).
-        keep: tells which of some members are wanted at all.
+        keep: a filter that returns a mask of the ids that may be hits.
         check: is called between pieces of work, and raises when time is up.
     """
     return _TopHitsSearch(root, info, vector, count, keep, check).run(None)

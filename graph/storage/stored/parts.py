@@ -53,14 +53,14 @@ StoredPart = tuple[Blocks, bytes]
 
 
 class PartFactory(Protocol[T]):
-    """Makes the parts of one piece."""
+    """Creates the chunks of one array, or the groups of one adjacency, from their stored form."""
 
-    # Parts of one kind with the same number and blocks may be equal.
+    # Roots can share a part only if it has the same kind, number and blocks in each of them.
     @property
     def kind(self) -> Hashable: ...
 
     def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> T:
-        """A part that has not been read. Raises ``CorruptionError``."""
+        """Create a part without reading its blocks. Raises ``CorruptionError``."""
 
     def fits(self, part: T, patch: bytes) -> bool:
         """Whether another root's part with the same blocks can be reused for this patch."""
@@ -85,7 +85,10 @@ class _Listed(dict[int, Blocks]):
 
 
 class _OpenedDirectory(NamedTuple):
-    """An opened directory. ``places`` has the low bits of the numbers of the parts with patches."""
+    """An opened directory of up to 256 chunks or groups, numbered from ``first`` on.
+
+    ``places`` has one byte, ``number - first``, for each of them that has a patch.
+    """
 
     listings: tuple[_Listed, ...]
     first: int
@@ -97,7 +100,7 @@ class _OpenedDirectory(NamedTuple):
         return {self.first + place for place in self.places}.union(*self.listings)
 
     def part(self, number: int) -> StoredPart | None:
-        """One of the parts that this directory is for; None if there is none with that number."""
+        """Return the blocks and the patch of the part ``number``, or None if it does not exist."""
         blocks = next((listed[number] for listed in self.listings if number in listed), ())
         place = self.places.find(number - self.first)
         if place < 0:
@@ -149,7 +152,7 @@ class Unopened(MutableMapping[int, T]):
             yield from directory.parts()
 
     def locate(self, source: BlockSource) -> None:
-        """Find the blocks that have moved, and forget the parts that may read their old places."""
+        """Locate moved blocks again, and drop cached parts, which may use the old locations."""
         self._made = {}
         for directory in self._opened.values():
             for listed in directory.listings:
@@ -158,7 +161,7 @@ class Unopened(MutableMapping[int, T]):
 
     @property
     def size_bytes(self) -> int:
-        """The bytes of the patches, which are all that other roots do not share."""
+        """The size of the patches. Everything else here is shared with other roots."""
         return sum([len(directory.patches) for directory in self._opened.values()])
 
     def _open(self) -> dict[int, T]:
@@ -267,7 +270,7 @@ def _write_directory(
 def open_parts(
     piece: Any, attribute: str, form: PartFactory[Any], top: DirectoryReader, packing: Packing
 ) -> None:
-    """Set a piece's dictionary, its ``attribute``, to the parts that ``top`` lists next."""
+    """Set ``attribute`` of ``piece`` to a lazy mapping of the parts that ``top`` lists next."""
     opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 

@@ -1,8 +1,9 @@
 """Purging: a stored root without the values that were deleted or overwritten in it.
 
 Live blocks keep such values beneath patches, as garbage in heaps, and as dead entries of adjacency
-groups and indexes. The directories say where, except for heaps, whose cells are read. Only those
-blocks are written again, one at a time. All others stay, and are not even read.
+groups and indexes. The directories show which blocks are affected, except for heap garbage, which
+is found by scanning the cells. Only the affected blocks are rewritten, one at a time. No other
+blocks are read.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ __all__ = ["purge_root"]
 
 
 def purge_root(top: bytes, store: Store) -> Steps[bytes]:
-    """Write a root with the contents of ``top`` and no garbage, and return the name of its top.
+    """Rewrite the stored root ``top`` without deleted values. Returns the new top block's name.
 
     Raises ``CorruptionError``.
     """
@@ -31,5 +32,6 @@ def purge_root(top: bytes, store: Store) -> Steps[bytes]:
     yield from purge_cells(root, store)
     for name, entries in list(root.ranges.items()):
         root.ranges[name] = yield from purged_entries(entries, store)
-    # The root has search indexes and packs only if it was stored in the version that has them.
+    # This adds nothing new to the format: the root has search indexes or packs only if it was
+    # already stored in a version that supports them.
     return (yield from write_root(root, store, SEARCH_VERSION | WITH_PACKS))

@@ -67,11 +67,11 @@ Lender = Callable[[Root, IndexInfo], Index | None]
 VERSION = 3
 # Version 3 plus a leading directory for search and vector indexes. Only roots with those use it.
 SEARCH_VERSION = 4
-# The version that the release before reads (``legacy/``).
+# The version for releases that use log format 4 (see ``legacy/``).
 LEGACY_VERSION = 2
 # This bit is added to the version of a root that has packs (``packs.py``).
 WITH_PACKS = 256
-# The segments of the change log in one directory have their numbers in a range of this length.
+# Change log segments are grouped into directories, each covering this many transaction numbers.
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 
 
@@ -89,11 +89,11 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
     Raises:
         CorruptionError: a stored block that had to be read is damaged.
     """
-    root = root.fork()  # ends the epoch in which its pieces could be changed in place
+    root = root.fork()  # after a fork, no part of the root can change in place
     if not version & WITH_PACKS:
         yield from unpack_all(root)
     version &= ~WITH_PACKS
-    # From now on no reader makes a flat copy, which would replace what is being written.
+    # Stop readers from building flat copies, which would replace the chunks being written.
     for array in arrays_of(root):
         array.is_stored |= bool(array.chunks)
     topology, type_count = root.topology, len(root.type_names)
@@ -165,7 +165,7 @@ def open_root(
 
     Args:
         shared: roots that are opened with the same one share their equal parts in memory.
-        lend: is asked for each index that would have to be filled.
+        lend: may supply an existing index in place of each one that would have to be built.
 
     Raises:
         CorruptionError: a block is missing, or a directory is damaged or of another version.
@@ -189,7 +189,10 @@ def version_of(top: bytes, source: BlockSource) -> int:
 
 
 def searches_of(top: DirectoryReader) -> bytes | None:
-    """The name of the directory of a root's search and vector indexes, which it can do without."""
+    """Return the block name of the directory of a root's search and vector indexes, if any.
+
+    The root can be opened without that directory.
+    """
     return (
         top.directories[0]
         if top.directories and top.number() & ~WITH_PACKS == SEARCH_VERSION
@@ -257,9 +260,9 @@ def _open_changes(top: DirectoryReader) -> ChangeLog:
 def adopt(root: Root, source: BlockSource) -> None:
     """Make ``root`` read from ``source`` the parts that it shares with roots stored there.
 
-    That frees the heap, and the files from which blocks have moved, once older forks have ended.
-    The contents stay the same and no block is read. Others may read ``root`` meanwhile, and may
-    change its forks; only the thread that may change ``root`` may call this.
+    This frees the in-memory copies, and the files that blocks have moved out of, once older forks
+    are released. The contents stay the same and no block is read. Other threads may read ``root``
+    and change its forks meanwhile. Only the thread that may change ``root`` may call this.
     """
     for names in (root.label_names, root.type_names, root.key_names):
         names.flatten()

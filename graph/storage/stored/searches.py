@@ -1,10 +1,11 @@
 """The entries of text, point, full-text and vector indexes as blocks.
 
-One directory names the indexes of a root, and lists a directory for each. That of an index lists
-one for each segment, whose pages are its blocks, and says which documents are live.
+One directory names the indexes of a root, and lists a directory for each index. An index's
+directory records which documents are live, and lists a directory for each segment. The pages of a
+segment are its blocks.
 
-Release 0.6.0 stored hashes of the vectors as the leaves of a vector index's directory. Each release
-takes the other one's directory for an index that is not stored, and builds the index again.
+Release 0.6.0 stored hashes of the vectors as the leaves of a vector index's directory. That release
+and this one each treat the other's vector index as not stored, and rebuild it.
 
 All of this is derived data. An index whose directories cannot be read counts as not stored.
 """
@@ -136,7 +137,7 @@ def _write_segment(segment: Segment, sink: Sink) -> Steps[bytes]:
 
 
 class StoredSearches:
-    """The stored indexes of a root that is being opened. Their directory is the next of ``top``."""
+    """Opens a root's stored search indexes, from the next directory that ``top`` lists."""
 
     def __init__(self, top: DirectoryReader, *, are_listed: bool) -> None:
         self._top = top
@@ -208,7 +209,8 @@ def _centroid_page(directory: DirectoryReader) -> SegmentPage | None:
 
 
 def _next_page(directory: DirectoryReader) -> SegmentPage:
-    # A block of its own, because equal bytes may be parsed differently elsewhere.
+    # Do not share the ``Block`` object: it caches its parsed view, and equal bytes may be parsed
+    # differently elsewhere.
     block = Block(directory.next_name())
     if not block.locate(directory.source):
         raise directory.malformed()

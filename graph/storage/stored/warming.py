@@ -10,11 +10,11 @@ __all__ = ["warm"]
 
 
 def warm(root: RootState) -> Steps[None]:
-    """Make the views of a root's blocks, the most used kinds first. Raises ``CorruptionError``."""
+    """Load a root's blocks, the most frequently used kinds first. Raises ``CorruptionError``."""
     for side in root.topology.sides():
         for group in side.groups.copy().values():
             for run in group.runs:
-                if run.extent is not None:  # or else it would be converted into the heap
+                if run.extent is not None:  # reading any other run would build its arrays in memory
                     run.read()
             yield
     for entries in root.ranges.values():

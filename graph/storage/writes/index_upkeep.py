@@ -87,7 +87,7 @@ def build_index(root: IndexReads, info: IndexInfo, *, hurried: bool = False) -> 
     The entries of a search index are added to ``root``. For a range index, call ``entries_of``.
 
     Args:
-        hurried: a thread also fills a large text or point index, which is otherwise filled here.
+        hurried: also fill a large text or point index in the background, not synchronously.
     """
     index, filling = new_index(info), Filling()
     if not isinstance(index, SearchIndex):
