@@ -37,7 +37,7 @@ class ServerLocation:
         return cls(address, directory if _DIRECTORY.fullmatch(directory) else "")
 
     def text(self) -> str:
-        """Format the place as the membership stores it."""
+        """Format this location as the membership stores it."""
         return f"{self.address}#{self.directory}" if self.directory else self.address
 
 
@@ -69,10 +69,13 @@ def join_host_port(host: str, port: int) -> str:
 
 
 def write_host_port(host: str, port: int) -> str:
-    """The host as it is given (a certificate may be for that name); IPv6 in brackets."""
+    """Format ``host:port``, with an IPv6 address in brackets.
+
+    The host is not normalized, because a certificate may be issued for that very name.
+    """
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def directories_of(membership: Membership) -> dict[int, str]:
-    """Members' ids, with the directories that the membership names, or ""."""
+    """Map each member's id to the name of its data directory, or to "" if none is recorded."""
     return {m.server_id: ServerLocation.of(m.address).directory for m in membership.members}

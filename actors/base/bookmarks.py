@@ -1,7 +1,7 @@
 """Bookmarks: a place in the log of one group, as clients see it (``rayft:v1:815``).
 
-The number in a bookmark is a log index, with the group in the digits before the last fourteen. So
-a bookmark of the first group is its bare index, and a program can keep any bookmark as an integer.
+The number in a bookmark is ``group * 10**14 + log_index``. So a bookmark of the first group is its
+bare index, and a program can keep any bookmark as an integer.
 
 A bookmark says nothing about the logs of other groups. A read that has a bookmark of another group
 is therefore linearizable, and so includes whatever its client has seen in any database.
@@ -15,7 +15,8 @@ __all__ = ["INDEXES_PER_GROUP", "bookmark_of", "index_of", "joined", "place_of"]
 
 # The range of bookmark numbers for each group. At 30,000 entries a second it lasts a hundred years.
 INDEXES_PER_GROUP = 10**14
-# Stands for bookmarks of several groups. It belongs to a group that no cluster has.
+# The number that results from joining bookmarks of different Raft groups. It lies in the range of a
+# group that no cluster has.
 _SEVERAL = 10**18 - 1
 _FORM = re.compile(r"rayft:v1:(\d{1,18})\Z")
 
@@ -32,7 +33,10 @@ def index_of(bookmark: str) -> int | None:
 
 
 def joined(one: int, other: int) -> int:
-    """The number of a bookmark with which a read includes the states of both; 0 stands for none."""
+    """Combine two bookmark numbers into one that covers the writes of both.
+
+    The number 0 means that there is no bookmark.
+    """
     is_mixed = one and other and one // INDEXES_PER_GROUP != other // INDEXES_PER_GROUP
     return _SEVERAL if is_mixed else max(one, other)
 

@@ -55,20 +55,22 @@ __all__ = [
     "shown",
 ]
 
-# A cluster of nine needs some 300 bytes; a file beyond this was named by mistake (a log, a device).
+# A cluster of nine needs about 300 bytes. A file above this limit was named by mistake, such as a
+# log or a device.
 FILE_BYTES_MAX = 1 << 20
 
 # Nine servers survive four failures. Each further one makes the leader send every entry once more
 # and wait for a larger majority, and buys no availability that anybody has asked for.
 SERVERS_MAX = 9
 
-# The hosts of all groups together. Every gateway watches every server.
+# The maximum number of hosts, over all Raft groups. Every gateway watches every server.
 HOSTS_MAX = 256
-# The fourth element of an entry whose host is not a founding member of the first group.
+# Marks a host that joins later instead of founding the first Raft group. It is the fourth element
+# of the host's entry in the coordination file: [4, "10.0.0.4", 7001, "join"].
 JOIN = "join"
 
-# Each id is used once: enough for a server replaced every day for 27 years. Larger ones are ports
-# or years typed in the wrong place, and would use up all ids below them.
+# Ids are never reused. This limit allows a server to be replaced every day for 27 years. A larger
+# number was probably typed in the wrong place, such as a port, and would use up all ids below it.
 SERVER_ID_MAX = 9_999
 
 # Raft section 5.6 asks for broadcast time << election timeout: with fewer than three heartbeats in
@@ -86,7 +88,7 @@ LOG_THRESHOLD_MAX = 10_000_000
 
 NO_COMPACTION = -1
 PORT_MAX = 65_535
-# The "file" of an error in flags.
+# The value of ``ConfigurationError.file`` when the mistake is in a flag.
 COMMAND_LINE = "command line"
 HOST_LENGTH_MAX = 253  # RFC 1035 section 2.3.4, in the textual form
 SHOWN_CHARACTERS_MAX = 80
@@ -345,7 +347,7 @@ def _check_cluster_size(file: str, size: int) -> None:
 
 
 def local_coordination(n: int = 3, host: str = "127.0.0.1", rpc_port: int = 7001) -> Coordination:
-    """``n`` servers on one machine, with RPC ports from ``rpc_port`` on, checked."""
+    """Build and validate a cluster of ``n`` local servers, with consecutive RPC ports."""
     members = (Member(i, host, rpc_port + i - 1) for i in range(1, n + 1))
     coordination = Coordination(tuple(members))
     coordination.validate("local cluster")
@@ -394,13 +396,14 @@ def load_coordination(path: str | os.PathLike[str], *, gaps: bool = False) -> Co
 class RaftConfig:
     """The constants of the protocol: the contents of the raft file. Times in milliseconds."""
 
-    # A follower that hears nothing campaigns after a time drawn again from min to max, both
-    # included (Raft section 5.2).
+    # A follower that hears from no leader starts an election after a timeout, which is drawn at
+    # random each time from min to max, both included (Raft section 5.2).
     election_timeout_min: int
     election_timeout_max: int
     # A leader lets its followers hear from it at least this often.
     heartbeat_interval: int
-    # A client waits this long for its write to reach a majority, then learns: outcome unknown.
+    # The timeout for a write to reach a majority. After it, the client is told that the outcome is
+    # unknown.
     replication_timeout: int
     # The number of log entries that are kept before a snapshot replaces them; -1: no snapshots.
     log_size_snapshot_threshold: int
@@ -448,7 +451,8 @@ _KEYS = tuple(field.name for field in fields(RaftConfig))
 _OPTIONAL = {field.name for field in fields(RaftConfig) if field.default is not MISSING}
 _TIMES = _KEYS[:4]
 
-# The values of the page from which this project started; in force when no file is given.
+# The defaults, used when no raft file is given. They come from the page from which this project
+# started.
 SEED_RAFT = RaftConfig(
     election_timeout_min=750,
     election_timeout_max=1000,

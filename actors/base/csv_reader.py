@@ -28,16 +28,19 @@ RECORD_CHARS_MAX: Final = 64 * 2**20
 
 
 class BadRecord(ValueError):
-    """The record that begins on ``line`` has no end, so nothing behind it can be read."""
+    """The record that begins on ``line`` never ends, so no later record can be read."""
 
     def __init__(self, line: int, reason: str, *, is_last: bool = False) -> None:
         super().__init__(reason)
         self.line = line
-        self.is_last = is_last  # all of the text was read
+        self.is_last = is_last  # whether the reader had reached the end of the text
 
 
 class Fault(NamedTuple):
-    """A quoted cell that text follows. ``rest`` is its line from the closing quote on."""
+    """A malformed cell with text after its closing quote, such as ``"a"b``.
+
+    ``rest`` is the remainder of the line, from the closing quote on.
+    """
 
     cell: str
     rest: str
@@ -107,7 +110,10 @@ def _at_least(pieces: Iterator[str], chars: int) -> str:
 def _split(
     text: str, line: int, delimiter: str, quote: str, lenient: bool, trims: bool
 ) -> tuple[Records, int, str]:
-    """Return the whole records of a text that begins on ``line``, the next line, and the rest."""
+    """Parse the complete records of ``text``, which begins at line number ``line``.
+
+    Returns the records, the number of the line after them, and the unparsed rest of the text.
+    """
     parts = _quoted_cell(text, delimiter, quote, lenient).split(text) if quote in text else [text]
     bare, quoted, rests = quote.join(parts[::3]), parts[1::3], parts[2::3]
     if "\r" in bare:
@@ -160,9 +166,9 @@ def _split(
 
 
 def _quoted_cell(text: str, delimiter: str, quote: str, lenient: bool) -> re.Pattern[str]:
-    """The pattern of a quoted cell, with its content and its rest as groups.
+    """Compile a pattern that captures a quoted cell's content, and any stray text after it.
 
-    The rest is None if the cell ends properly, and empty if the text ends within its quotes.
+    The second group is None if the cell ends properly, and empty if its quote is never closed.
     """
     mark, end = re.escape(quote), rf"{re.escape(delimiter)}\r\n"
     opening = f"{mark}(?<![^{end}]{mark})"  # a pattern that begins with a character is found faster

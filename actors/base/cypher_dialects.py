@@ -1,4 +1,4 @@
-"""The dialects of Cypher: whose meaning a statement has where Neo4j and Memgraph differ."""
+"""The Cypher dialects. Where Neo4j and Memgraph differ, the dialect decides which one we follow."""
 
 from __future__ import annotations
 

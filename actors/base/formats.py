@@ -13,7 +13,8 @@ every message). So
 * servers talk only to recent releases (``OLDEST_PEER``), but open the data of every format. The
   first entry that a leader adds to an older log raises its format.
 
-A server that cannot read the format in force is told so by the others, and ends with that advice.
+If a server cannot read the log's current format, the others tell it so, and it exits with the
+advice to upgrade.
 
 =======  ===========================================================================================
 format
@@ -101,46 +102,50 @@ DATABASES = 4
 # From this format on, a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
 CHECKPOINTS = 4
 
-# From this format on, servers lend each other blocks and erase deleted data (``server/repair/``),
-# and a checkpoint may list suspended databases.
+# From this format on, servers repair damaged blocks with each other's copies and erase deleted data
+# (``server/repair/``), and a checkpoint may list suspended databases.
 REPAIR = 5
-# From this format on, users have ids, roles keep their former names, homes follow their databases,
-# and a change names the user who has impersonated another (``auth/identities.py``).
+# From this format on, users have ids, roles remember their former names, a user's home database
+# setting follows that database, and a change made under impersonation names the impersonating user
+# (``auth/identities.py``).
 IDENTITIES = 5
 # From this format on, property values may be maps and nested lists, and indexes may be on parts of
 # them.
 NESTED_PROPERTIES = 5
-# From this format on, a backup has a manifest, and users and branches can be saved and restored.
+# From this format on, a backup has a manifest, and can include users and branches.
 BACKUP_MANIFESTS = 5
 # From this format on, the log and snapshots may say how far a standby is behind.
 STANDBY_REPORTS = 5
-# From this format on, write sets and stored graphs may hold triggers, and roles the privilege for
-# them.
+# From this format on, write sets and stored graphs may hold triggers, and roles may have the
+# privilege for triggers.
 TRIGGERS = 5
-# From this format on, a schema may have time to live, and a role the privilege for it.
+# From this format on, a schema may have time-to-live rules, and roles may have the privilege for
+# them.
 TIME_TO_LIVE = 5
-# From this format on, the log and the past may hold small write sets as MessagePack.
+# From this format on, the log and the retained history may encode small write sets as MessagePack.
 PACKED_WRITE_SETS = 5
 # From this format on, graphs are stored in version 3 (``graph/storage/DESIGN.md``).
 COMPACT_ROOTS = 5
 
 # From this format on, a database may have the option ``dialect``.
 DIALECT_OPTION = 6
-# From this format on, triggers can be altered, their backlogs may hold metadata and are kept in the
-# past, and a user may succeed the owners of another cluster's triggers.
+# From this format on, triggers can be altered, and their backlogs of pending runs may hold metadata
+# and are kept in the retained history. A user may also take over from the owners of triggers that
+# come from another cluster.
 KEPT_TRIGGER_RUNS = 6
 # From this format on, roles and users may have Memgraph's privileges
 # (``auth/memgraph_privileges.py``).
 MEMGRAPH_PRIVILEGES = 6
-# From this format on, servers run parts of one another's reads (``parts/``).
+# From this format on, a read query can be split across several servers (``parts/``).
 READS_IN_PARTS = 6
-# From this format on, gateways ask readers, and a transaction may move from a reader to the leader.
+# From this format on, gateways send requests to reader processes, and a transaction may move from a
+# reader process to the leader.
 READER_TRANSACTIONS = 6
 
-# From this format on, one of Memgraph's rules may be for a set of labels
+# From this format on, a Memgraph-style privilege may apply to a set of labels
 # (``RolePrivilege.label_set``).
 LABEL_SETS = 7
-# From this format on, a cluster may have further groups (``groups/DESIGN.md``).
+# From this format on, a cluster may have more than one Raft group (``groups/DESIGN.md``).
 GROUPS = 7
 # From this format on, checkpoints have text, point and full-text indexes, and the marks of vectors.
 STORED_SEARCHES = 7
@@ -152,7 +157,7 @@ LOST_GROUPS = 8
 MATRIX_COLUMNS = 8
 # From this format on, a privilege may depend on a property's value (``RolePrivilege.condition``).
 PROPERTY_RULES = 8
-# From this format on, stored graphs may have packs (``graph/storage/cells/packing.py``).
+# From this format on, stored graphs may have packed chunks (``graph/storage/cells/packing.py``).
 PACKED_CHUNKS = 8
 # From this format on, a schema may have element types, and be closed.
 GRAPH_TYPES = 8

@@ -5,15 +5,17 @@ from __future__ import annotations
 import os
 
 # --- gateway -----------------------------------------------------------------
-# Clients of one gateway that have logged in: PostgreSQL defaults to 100, Redis to 10,000; each
-# costs us some 30 kB, and an idle one nothing else. One address gets half: others must find room.
+# The limit on logged-in clients of one gateway (PostgreSQL: 100; Redis: 10,000). A connection takes
+# about 30 kB, and costs nothing else while idle. One client address may use half of the limit,
+# which leaves room for others.
 CONNECTIONS_MAX = 4_000
 CONNECTIONS_PER_ADDRESS_MAX = 2_000
-# Connections that have not logged in. All clients come back at once when a gateway has died.
+# The limit on connections that have not logged in yet. It is high because all clients reconnect at
+# once when a gateway has died.
 STRANGERS_MAX = 2_000
 # Descriptors that a gateway needs besides its connections: Ray's, logs, libraries.
 OTHER_DESCRIPTORS = 512
-# A connection that has not logged in by then is closed (Neo4j: 30 s).
+# A connection that has not logged in within this time is closed (Neo4j: 30 s).
 AUTHENTICATION_SECONDS_MAX = 30.0
 # The timeout for a client that is idle or does not read its results.
 IDLE_SECONDS_MAX = 30 * 60.0
@@ -28,29 +30,32 @@ ELECTION_WAIT_SECONDS = 3.0
 # If a gateway's own server has stepped down and no new leader is known within this time, routing
 # drivers are sent to other gateways. An election among connected servers takes less.
 ISOLATED_SECONDS = 1.0
-# The timeout for such drivers' writes that the server had already proposed. After it, their outcome
-# is unknown.
+# On a gateway that is isolated in this way: the timeout for routing drivers' writes that its server
+# had already proposed. After it, their outcome is reported as unknown.
 ISOLATED_WRITE_SECONDS = 3.0
 # The time that a client gets to read the last data before a closing connection is aborted.
 CLOSE_SECONDS_MAX = 5.0
-# WebSocket: one frame before and after the client has logged in (a frame is in memory until it is
-# whole; the JavaScript driver's have 1,400 bytes), and the request that opens it.
+# The size limits of a WebSocket frame before login and after login, and of the HTTP request that
+# opens the connection. A frame is buffered until it is complete. The JavaScript driver sends frames
+# of 1,400 bytes.
 STRANGERS_FRAME_BYTES_MAX = 64 * 1024
 CLIENTS_FRAME_BYTES_MAX = 16 * 2**20
-HTTP_REQUEST_BYTES_MAX = 64 * 1024  # with the largest token, in base64
-# The body of a request to the Query API, as much as a message of a Bolt client; and how long it may
-# take to arrive.
+HTTP_REQUEST_BYTES_MAX = 64 * 1024  # has room for the largest token, in base64
+# The size limit of a Query API request's body, which equals that of a Bolt message, and the timeout
+# for receiving the body.
 HTTP_BODY_BYTES_MAX = 16 * 2**20
 HTTP_BODY_SECONDS_MAX = 60.0
-# The web page's files are imported on a server's host, by a process with this much memory and time.
+# Files that are uploaded through the web page are imported by a process on a server's host. These
+# are the limits on the upload's size, and on that process's memory and running time.
 UPLOAD_BYTES_MAX = 64 * 2**20
 UPLOAD_PROCESS_BYTES_MAX = 2**30
 UPLOAD_SECONDS_MAX = 1800.0
 # The limit on a gateway's explicit HTTP transactions, which outlive their connections.
 HTTP_TRANSACTIONS_MAX = 500
-# Answers to pings that a client does not read.
+# The limit on buffered WebSocket pongs for a client that sends pings and does not read.
 UNREAD_PONG_BYTES_MAX = 64 * 1024
-# Bytes read from a refused request before closing, which would otherwise drop the answer.
+# How many bytes of a refused request are read before the socket is closed. Closing a socket with
+# unread data would discard the response.
 REFUSED_BYTES_READ = 16 * 1024
 # The limit on distinct pairs of address and reason logged per second for closed connections.
 ENDS_LOGGED_MAX = 10
@@ -58,12 +63,13 @@ ENDS_LOGGED_MAX = 10
 # are connected, it waits at least DRAIN_SECONDS_MIN, so that active ones are told to go elsewhere.
 DRAIN_SECONDS_MAX = 5.0
 DRAIN_SECONDS_MIN = 1.0
-# Requests one gateway may have outstanding; beyond it clients hear a transient error.
+# The limit on one gateway's unanswered requests. Beyond it, clients get a transient error.
 OUTSTANDING_REQUESTS_MAX = 10_000
-# Bytes of one client's unread answers held by the gateway before it stops asking for more. One
-# piece (REPLY_BYTES_MAX) may be added to them. The socket's own buffer keeps fast clients busy.
+# When the gateway has buffered this many unread bytes for a client, it stops fetching results for
+# that client. One more reply (REPLY_BYTES_MAX) may still arrive. The socket's own buffer keeps fast
+# clients busy.
 WRITE_BUFFER_BYTES_MAX = 64 * 1024
-# Bytes of requests that one gateway has sent and that are not answered; beyond it clients hear a
+# The limit on the total size of one gateway's unanswered requests. Beyond it, clients get a
 # transient error.
 OUTSTANDING_BYTES_MAX = 512 * 2**20
 # Requests in one message between gateway and server.
@@ -72,12 +78,15 @@ BATCH_REQUESTS_MAX = 1_024
 # --- server ------------------------------------------------------------------
 # Rows travel in pieces of about this size; a larger result is asked for piece by piece.
 REPLY_BYTES_MAX = 256 * 1024
-# The first piece of a read is small: its rows are with the client while the others are made.
+# The first reply of a read is small, so that the client gets its first rows while the rest is being
+# computed.
 FIRST_REPLY_BYTES_MAX = 16 * 1024
-# Batches of writes executed ahead of their replication: enough to fill the pipe (execute, sync,
-# send, apply), few enough that waiting writes gather into large batches.
+# The limit on write batches that are executed speculatively, before they are replicated. It is high
+# enough to fill the pipeline (execute, sync, send, apply), and low enough that waiting writes
+# gather into large batches.
 SPECULATIONS_MAX = 4
-# Requests that must wait before a batch is executed while another one replicates.
+# While a batch is being replicated, the next one starts only if at least this many requests are
+# waiting.
 OVERLAPPING_BATCH_MIN = 128
 # Group commit, as with PostgreSQL's commit_delay and commit_siblings. While at least SIBLINGS_MIN
 # other transactions younger than SIBLING_AGE_SECONDS_MAX are open, a write waits up to SECONDS_MAX
@@ -91,20 +100,21 @@ GROUP_COMMIT_WRITES = 32
 COMMIT_DELAY_MS = 10
 # Write requests waiting to be executed; beyond it they are refused as overloaded.
 WAITING_WRITES_MAX = 20_000
-# The size limit of those requests: a client's parameters are in memory until they are executed.
+# The limit on the total size of waiting writes, whose parameters stay in memory until they run.
 WAITING_WRITES_BYTES_MAX = 256 * 2**20
-# Requests executed in one batch: bounds the time between two looks at the queue.
+# The limit on requests in one write batch. It bounds the time until the queue is checked again.
 WRITE_BATCH_MAX = 512
-# Processor time after which a write is taken off the head, and runs beside the others
-# (``state_machine/commit/long_writes.py``). This work is wasted, once for each plan.
+# A write first runs on the newest state, while other writes wait. After this much processor time it
+# is abandoned, and runs again concurrently with them (``state_machine/commit/long_writes.py``). The
+# first attempt is wasted, once for each plan.
 TRIAL_SECONDS = 0.015
 # Processor time is only counted after this wall-clock time, because reading it is a system call.
 TRIAL_UNCOUNTED_SECONDS = 0.001
 # The wall-clock equivalent of TRIAL_SECONDS, for a write that mostly waits.
 TRIAL_ELAPSED_SECONDS_MAX = 0.25
-# A statement or COMMIT that works on more rows at once runs beside other writes, and so does CREATE
-# INDEX or CREATE CONSTRAINT in a graph with more entities. This number of rows takes some tens of
-# milliseconds.
+# A statement or COMMIT that works on more than this many rows at once runs concurrently with other
+# writes. So does CREATE INDEX or CREATE CONSTRAINT in a graph with more than this many entities.
+# This number of rows takes some tens of milliseconds.
 LONG_WRITE_ROWS_MIN = 20_000
 # The timeouts of one trigger run. Runs in a serializable COMMIT block all writes to their database.
 TRIGGER_SECONDS_MAX = 60.0
@@ -122,24 +132,28 @@ FAILURE_SHOWN_SECONDS = 600.0
 # that is blocked.
 TRIGGER_BATCH_SECONDS = 0.1
 TRIGGER_RETRY_SECONDS = 1.0
-# Long writes that run at one time, each on a fork of the graph. Further ones queue.
+# The limit on concurrent long writes, each of which runs on a fork of the graph. Others queue.
 LONG_WRITES_MAX = 16
-# The size of concurrent writes that are buffered for a long write to catch up with. Beyond it, the
-# long write is applied to the head at its end, while other writes wait.
+# While a long write runs, other writes are buffered so that it can catch up with them. If they
+# exceed this size, the finished long write is instead applied to the newest state, while other
+# writes wait.
 MISSED_BYTES_MAX = 64 * 2**20
-# A long write of more than two parts is staged while others write (``commit/staging.py``).
+# The size of one part of a staged write set. While other clients are writing, a long write of more
+# than two parts goes into the log part by part (``commit/staging.py``).
 STAGED_PART_BYTES = 2**20
 # Other clients count as writing for this time after their last write.
 OTHER_WRITES_SECONDS = 2.0
-# Small Appends on their way to one follower: later entries gather and travel together.
+# The limit on small Append messages in flight to one follower. Later entries are sent as a batch.
 APPENDS_IN_FLIGHT_MAX = 4
-# The leader's log beyond its commit index.
+# The size limit of the uncommitted entries in the leader's log.
 UNCOMMITTED_BYTES_MAX = 256 * 2**20
 # The size limit of one transaction's writes, which must fit beside other uncommitted ones.
 TRANSACTION_BYTES_MAX = 192 * 2**20
-# Queries and parameters that a transaction keeps, to run them again on a newer state.
+# The size limit of the queries and parameters that a transaction records, so that it can run them
+# again on a newer state.
 RECORDING_BYTES_MAX = 64 * 2**20
-# Open cursors and explicit transactions of one server; each holds a root of the graph.
+# The limits on one server's open cursors and explicit transactions. Each pins a version of the
+# graph.
 CURSORS_MAX = 10_000
 TRANSACTIONS_MAX = 1_000
 # The idle timeout after which an explicit transaction is rolled back (Neo4j: none; operators set
@@ -153,19 +167,20 @@ QUERY_SECONDS_MAX = 600.0
 # election, so that reads continue during one, and short enough that a partitioned server is noticed
 # before its clients have relied much on its data.
 READ_STALENESS_SECONDS_MAX = 30.0
-# How long a read waits on a server whose graph is older than that, and how long in all, while its
-# gateway asks others.
+# How long a read waits on one server whose graph exceeds the staleness bound, and how long it waits
+# in total while its gateway tries other servers.
 FRESHNESS_SECONDS_MAX = 1.0
 STALE_SECONDS_MAX = 5.0
-# A follower that is busy applying entries for longer refuses reads, and another server is asked.
+# A follower that is busy applying entries for longer than this refuses reads, which then go to
+# another server.
 APPLY_WAIT_SECONDS_MAX = 0.25
 # The default read lease: how long followers elect no other leader after confirming a round of
 # reads. It delays a failover by at most this time, and only one in dozens of consecutive reads
 # needs a round.
 READ_LEASE_MS = 50
 READ_LEASE_MS_MAX = 1_000
-# How long a gateway vouches for its stalled server. The server then counts as dead, since a stalled
-# leader serves nobody and may never recover.
+# How long a gateway keeps telling other servers that its stalled server is alive. The server then
+# counts as dead, since a stalled leader serves nobody and may never recover.
 STALL_SECONDS_MAX = 30.0
 # How long a server that has just started, and finds no leader, refuses reads: others may have newer
 # data. Longer than an election, and shorter than a gateway keeps retrying.
@@ -180,18 +195,20 @@ BOOKMARK_SECONDS_MAX = 30.0
 QUERY_BYTES_MAX = 1 * 2**30
 # The size limit of one query's spill files. An endless sort reaches it well before its timeout.
 QUERY_DISK_BYTES_MAX = 8 * 2**30
-# A larger request is not parsed and decoded in the short lane (``execution/scheduler.py``).
+# A request above this size is not parsed and decoded in the scheduler's lane for short statements
+# (``execution/scheduler.py``).
 SHORT_REQUEST_BYTES_MAX = 16 * 1024
 # The time slice of a statement in a query thread (``execution/query_threads.py``).
 TURN_SECONDS = 0.005
-# Statements that have outlasted their first turn. Each holds a thread; further ones are refused.
+# The limit on statements that run longer than their first time slice. Each holds a thread, and
+# further ones are refused.
 LONG_STATEMENTS_MAX = 200
 # Additional query threads, for statements that have just begun.
 SPARE_QUERY_THREADS = 56
-# Graph algorithms that run beside a server at one time, each in a process of its own.
+# The limit on one server's concurrent graph algorithms, each of which has a process of its own.
 ALGORITHM_TASKS_MAX = 2
 # The number of visits to nodes or relationships up to which an algorithm runs in the server's own
-# process: some 10 ms, which is also what a task costs.
+# process: about 10 ms, which is also the overhead of a task in another process.
 ALGORITHM_STEPS_HERE = 10_000_000
 # A transaction loses its locks when it has been idle for this time while another one waits for
 # them. One thread may have begun both, and would wait for itself.
@@ -200,12 +217,13 @@ LOCK_IDLE_SECONDS_MAX = 3.0
 LOCK_SECONDS_MAX = 30.0
 # The length of a database's lock queue at which further autocommit writes do not wait.
 LOCK_WAITERS_MAX = 1_000
-# Ids touched by recent writes, kept to find conflicts of open explicit transactions. Older ones
-# take a byte for each id of the graph instead.
+# The limit on ids that are remembered from recent writes, to detect conflicts with open explicit
+# transactions. Older writes are summarized instead, at one byte for each id of the graph.
 TOUCHED_IDS_MAX = 2_000_000
-# Messages queued for the server loop. Further ones are dropped, since peers resend them.
+# The limit on messages queued for the server loop. Further ones are dropped; peers resend them.
 INBOX_MESSAGES_MAX = 10_000
-# The size limit of those messages. A leader may have far less in flight to one follower.
+# The limit on the total size of the queued messages. A leader's limit on bytes in flight to one
+# follower is far lower.
 INBOX_BYTES_MAX = 64 * 2**20
 # The log in memory and on disk: a snapshot is taken at this size even if there are fewer entries
 # than log_size_snapshot_threshold.
@@ -217,7 +235,7 @@ LOG_REPLAYED_BYTES = 64 * 2**20
 # A witness keeps the log in memory until it has copied a snapshot, which takes time in proportion
 # to the graph's size. This bounds its memory where the graph is larger.
 WITNESS_LOG_BYTES_MAX = 128 * 2**20
-# A server that is told to stop takes a snapshot first if the log since the last one is longer.
+# A server that is told to stop takes a snapshot first if the log since the last one exceeds this.
 LOG_LEFT_BYTES_MAX = 8 * 2**20
 # The size of the log before a snapshot that is retained for followers that are a little behind,
 # besides the bound in entries (a tenth of log_size_snapshot_threshold; etcd keeps 5,000 entries).
@@ -230,8 +248,8 @@ SNAPSHOT_LEASE_SECONDS = 60.0
 SNAPSHOT_LEASES_MAX = 2
 # Registered functions (``user_code.py``) are in every server's memory and in snapshot headers.
 FUNCTIONS_BYTES_MAX = 16 * 2**20
-# Databases of a cluster, unless the operator says otherwise (Neo4j: 100). A start reads the list
-# of them all, and SHOW DATABASES has a row for each database and server.
+# The default limit on a cluster's databases (Neo4j: 100). A starting server reads the list of all
+# databases, and SHOW DATABASES has a row for each database and server.
 DATABASES_MAX = 20_000
 # Even a tiny graph takes some 250 KB while it is open, and a few milliseconds to open. While more
 # than OPEN_DATABASES_MIN are open, databases that have been idle for DATABASE_IDLE_SECONDS and hold
@@ -251,10 +269,10 @@ REOPENED_IDS_MIN = 200_000
 # entries cost some 20 ms of a query thread (benchmarks/digest.py).
 DIGEST_ENTRIES = 1_000
 DIGEST_SECONDS = 10.0
-# Written databases in one comparison; the others are in the next ones.
+# The limit on changed databases in one digest comparison. The rest wait for later comparisons.
 DIGEST_DATABASES_MAX = 64
-# No writes are taken while less is free on the disk: room for the log until a snapshot frees some,
-# and for that snapshot's beginning.
+# Writes are refused while the disk has less free space than this. The reserve is for the log until
+# a snapshot frees space, and for the beginning of that snapshot.
 DISK_FREE_BYTES_MIN = 256 * 2**20
 # How long SHOW STORAGE INFO (the original's limit) and SHOW TRANSACTIONS wait for a server.
 INFORMATION_SECONDS_MAX = 1.0
@@ -263,11 +281,12 @@ LISTING_SECONDS_MAX = 2.0
 # The size of a transaction's metadata, which others can see; longer metadata is not kept. Neo4j's
 # limit is 2,048 characters.
 METADATA_BYTES_MAX = 4 * 2**10
-# Backups being fetched from one server at once: each holds a root, and a core while it is made.
+# The limit on concurrent backups from one server. Each pins a version of the graph, and uses one
+# core while it is made.
 BACKUPS_MAX = 2
-# An image that is being restored is in the log, and in the memory of every server, before it
-# becomes the graph; a graph takes some ten times as much. So a file that is larger than the memory
-# cannot become a graph there. Windows has no ``sysconf``, and runs no server.
+# The size limit of a backup image for a restore is the host's physical memory. The image is held in
+# the log and in every server's memory before it becomes the graph, which takes about ten times as
+# much. Windows has no ``sysconf``, and runs no server.
 RESTORE_BYTES_MAX = (
     os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") if hasattr(os, "sysconf") else 0
 )

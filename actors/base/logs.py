@@ -45,17 +45,18 @@ __all__ = [
 # Two old files and the current one: enough to look back some days, bounded.
 LOG_BYTES_MAX = 10 * 2**20
 LOG_FILES_KEPT = 2
-_LOG_MODE = 0o666  # less the umask, so that an operator can open the folder to a collector of logs
+_LOG_MODE = 0o666  # the umask applies, so an operator can give a log collector access
 REPEATED_SECONDS = 60.0
-# Lines that are remembered; the oldest is forgotten first.
+# How many distinct lines are remembered to detect repetitions. The oldest is forgotten first.
 REPEATED_MAX = 200
 
 
 class _RotatingFile:
     """A log file that is rotated when it is full. The most recent old files are kept.
 
-    Without ``files_kept``, it only follows the rotations of others. The handlers of ``logging``
-    rotate by the path, where another database's logs may be by then.
+    With ``files_kept=None``, another process rotates the file, and this object only reopens it. The
+    handlers of ``logging`` are not used because they rotate by path, and after a rename that path
+    may hold another database's logs.
     """
 
     def __init__(self, path: Path, files_kept: int | None = LOG_FILES_KEPT) -> None:
@@ -104,7 +105,7 @@ def event_file(
 ) -> Callable[[dict[str, Any]], None]:
     """Return a thread-safe function that appends an event to a rotating file as a line of JSON.
 
-    Without ``files_kept``, another process rotates the file, and this one follows.
+    With ``files_kept=None``, another process rotates the file, and this one reopens it.
     """
     return partial(_append, logging.StreamHandler(_RotatingFile(path, files_kept)), server_id)
 
@@ -134,9 +135,9 @@ class Repetitions:
         return event
 
     def admits(self, method: str, event: EventDict) -> bool:
-        """Whether to write an event. If equal ones were left out, it gets their count."""
+        """Whether to write an event. Sets ``event["repeated"]`` if duplicates were suppressed."""
         if event.get("exc_info"):
-            return True  # the next one may be another error
+            return True  # never suppressed: equal events may carry different exceptions
         key = f"{method} {event!r}"
         now = self._clock()
         with self._lock:

@@ -29,10 +29,10 @@ class OpenDirectory:
         self.path = path
         self._descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
         self._close = weakref.finalize(self, os.close, self._descriptor)
-        self._close.atexit = False  # exit handlers still write
+        self._close.atexit = False  # stay open at exit, since exit handlers still write
 
     def close(self) -> None:
-        self._descriptor = -1  # the system gives the number to another file
+        self._descriptor = -1  # the system may reuse the old number for another file
         self._close()
 
     def inode(self) -> tuple[int, int]:
@@ -118,7 +118,7 @@ class OpenDirectory:
         for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
             for name, _ in _regular_files(folder, names):
                 with (
-                    # Such a file does not belong to the database.
+                    # A file that has vanished or cannot be read does not belong to the database.
                     suppress(FileNotFoundError, PermissionError),
                     open(os.open(name, os.O_RDONLY, dir_fd=folder), "rb") as file,
                 ):
@@ -135,7 +135,7 @@ class OpenDirectory:
 
 
 def _regular_files(folder: int, names: list[str]) -> Iterator[tuple[str, os.stat_result]]:
-    """Yield the names that lead to a file. One may be removed meanwhile, or be a broken link."""
+    """Yield the name and status of each regular file, skipping removed files and broken links."""
     for name in names:
         try:
             status = os.stat(name, dir_fd=folder)

@@ -1,7 +1,7 @@
 """The rules for a path that a user names for output, such as that of an export or a backup.
 
-No flag lets output take the place of a database. Unfinished output has a name that nothing else
-has, so nothing is removed to make room for it.
+Output never overwrites a database, whatever the flags. Unfinished output gets a unique temporary
+name, so no existing file is removed to make room for it.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ from pathlib import Path
 
 __all__ = ["check_no_database", "check_replaceable", "unfinished_name"]
 
-# A server's directory has all of these. One that has lost a part is still known by its name.
+# A server's directory has all of these entries. If one is missing, the directory is still
+# recognized by its name, server_N.
 _SERVER_FILES = ("identity.json", "raft", "snapshots")
 _SERVER_NAME = re.compile(r"server_\d+")
 # Essential files that a database keeps beside its servers' directories.
@@ -44,7 +45,8 @@ def check_no_database(target: Path) -> None:
     if not target.exists():
         return
     remedy = "A database is never replaced; choose another name"
-    for path in (target.resolve(), Path(os.path.abspath(target))):  # a part may be a link
+    # Check the path with and without following symbolic links.
+    for path in (target.resolve(), Path(os.path.abspath(target))):
         for part in (path, *path.parents):
             if _is_server(part) or (
                 _BESIDE_SERVERS.fullmatch(part.name.lower())

@@ -12,7 +12,7 @@ __all__ = ["NoteKind", "ServerNote", "joined", "notes_of_row", "obstacles"]
 class NoteKind(StrEnum):
     """The subject of a note."""
 
-    PROBLEM = "problem"  # any other
+    PROBLEM = "problem"  # a problem that fits no other kind
     DAMAGE = "damage"  # some databases have damaged blocks; the server serves the others
     MEMORY = "memory"
     STANDBY = "standby"  # this standby lags behind its source, or cannot follow it
@@ -27,10 +27,11 @@ class ServerNote(NamedTuple):
     text: str
 
 
-# These kinds do not forbid stopping another server. All servers lack memory at once, and a higher
-# limit takes a restart of each.
+# Notes of these kinds do not forbid stopping another server. MEMORY is among them because all
+# servers run short of memory together, and raising the limit needs a restart of each.
 _NO_OBSTACLES = (NoteKind.MEMORY, NoteKind.STANDBY, NoteKind.STUCK, NoteKind.AUTHENTICATION)
-# Release 0.3.0 gives only the joined texts. These are the beginnings of those that are no problem.
+# Release 0.3.0 reports notes as text without a kind, so the kind is inferred from how the text
+# begins. The empty prefix matches all other texts.
 _LAST_RELEASE = {
     "its memory is nearly full": NoteKind.MEMORY,
     "treats every client as an administrator": NoteKind.AUTHENTICATION,
@@ -39,7 +40,7 @@ _LAST_RELEASE = {
 
 
 def joined(notes: Iterable[ServerNote]) -> str:
-    """The texts of some notes as one."""
+    """Join the texts of the notes with semicolons."""
     return "; ".join([note.text for note in notes])
 
 

@@ -27,7 +27,7 @@ T = TypeVar("T")
 class ThreadPool(Executor):
     """Runs calls in daemon threads, which it starts as needed. Thread-safe, also across a fork.
 
-    Where no thread can be started, and none is at work, the caller runs its call itself.
+    If the pool has no thread and cannot start one, the call runs in the caller's thread.
     """
 
     def __init__(self, threads_max: float = inf, name: str = "rayft") -> None:

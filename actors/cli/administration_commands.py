@@ -194,7 +194,8 @@ def _status_by(
     term: int | None = None
     clients: list[list[Any]] = []
     databases: list[list[Any]] = []
-    with suppress(Failed, CommandOutcomeUnknown):  # the server whose gateway answers is away
+    # This fails if the gateway that we ask has lost its own server.
+    with suppress(Failed, CommandOutcomeUnknown):
         ((_, term),) = ask("SHOW RAFT INFO")
     with suppress(Failed, CommandOutcomeUnknown):  # the gateway is of an older version
         clients = ask("CALL rayft.handle.clients()", group=None)
@@ -204,14 +205,17 @@ def _status_by(
 
 
 def _rows_and_storage(ask: StatementSender) -> tuple[list[dict[str, Any]], list[list[Any]]]:
-    """SHOW SERVERS, or what a gateway knows by itself if no leader is there to answer."""
+    """Return the rows of SHOW SERVERS and of SHOW STORAGE INFO.
+
+    Without a leader, the rows of SHOW SERVERS are built from what the gateway knows.
+    """
     for look in range(LOOKS_FOR_LEADER):
         if look:
             time.sleep(POLL_SECONDS)
         storage = ask("SHOW STORAGE INFO")
         try:
             databases = ask("SHOW DATABASE system YIELD name, serverID, address, writer")
-        except Failed:  # an older version
+        except Failed:  # a server of an older version lacks this statement
             break
         answering = {server for server, _, _ in storage}
         if any(writer and int(server) in answering for _, server, _, writer in databases):
@@ -456,7 +460,7 @@ def _change(ask: StatementSender, statement: ServerAction) -> None:
 
 
 def _rows(ask: StatementSender) -> list[dict[str, Any]]:
-    columns = [*SERVER_COLUMNS, "notes"]  # release 0.3.0 lacks the last
+    columns = [*SERVER_COLUMNS, "notes"]  # release 0.3.0 has no column "notes"
     return [dict(zip(columns, row, strict=False)) for row in ask("SHOW SERVERS YIELD *")]
 
 
@@ -475,7 +479,7 @@ def _groups(ask: StatementSender) -> list[dict[str, Any]]:
 
 
 def _after_elections(ask: StatementSender, groups: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """The rows of SHOW GROUPS again, after a short wait if one of these has no leader."""
+    """Poll SHOW GROUPS briefly while a group has no leader, and return the latest rows."""
     for _ in range(LOOKS_FOR_LEADER):
         if not all(group["leader"] for group in groups):
             time.sleep(POLL_SECONDS)
@@ -484,7 +488,10 @@ def _after_elections(ask: StatementSender, groups: list[dict[str, Any]]) -> list
 
 
 def _rows_of_all_groups(ask: StatementSender) -> tuple[list[dict[str, Any]], list[str]]:
-    """The rows of SHOW SERVERS, and why groups are left out. Each row names its group, if any."""
+    """Return the rows of SHOW SERVERS for all groups, and an error text for each missing group.
+
+    If the cluster has several groups, each row also has the key ``group``.
+    """
     rows, problems = [], []
     for group in (groups := _after_elections(ask, _groups(ask))):
         number = group["group"]
@@ -515,7 +522,8 @@ def _wait_for(ask: StatementSender, server_id: int, old_id: int, timeout: float)
         arrived = new["role"] in ("follower", "leader", "witness") or (
             new["role"] == "learner" and new["lag"] == 0
         )
-        if arrived and replaced and new["bolt_address"]:  # clients reach it
+        if arrived and replaced and new["bolt_address"]:
+            # With a Bolt address, clients can reach the server.
             click.echo(f"server {server_id} is a {new['role']} and has caught up")
             return
         line = _progress(new, old_id if not replaced else 0)

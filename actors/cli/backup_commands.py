@@ -219,7 +219,9 @@ def _backup(
     if source is not None and (database or users or branches or not name):
         raise click.UsageError("--from copies a whole backup to a single file")
     database, wanted = database or SYSTEM_DATABASE, BackupRequest(users, branches)
-    if source is None:  # a schedule must not keep writers out, and its archive writes
+    if source is None:
+        # A scheduled backup opens a directory for writing: it must not lock other writers out, and
+        # archiving the log writes, too.
         address = served(address, writes=bool(every))
     if not name:
         if force:
@@ -258,7 +260,8 @@ def _while_absent(location: Location, name: str, rows: Iterable[bytes]) -> Itera
 
 def _note_omissions(location: Location, name: str) -> None:
     """Say what a backup leaves out."""
-    with suppress(BackupRefused), damage_refused(name):  # the backup itself was checked
+    # This note is optional, and the backup has already been checked.
+    with suppress(BackupRefused), damage_refused(name):
         manifest = outline_of(location, name).manifest
         if manifest is None:
             omitted = ["users, roles, grants, denials and branches (it has an earlier format)"]
@@ -495,11 +498,12 @@ def _rows(
     known: bytes | None = None,
     missing: dict[int, str] | None = None,
 ) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
-    """The parts of a new backup, from the first server that answers; and a progress bar.
+    """Yield the parts of a new backup from the first server that answers, and a progress bar.
 
-    The backup of ``system`` is that of all databases. A server must have applied its group's log
-    as far as it is ``archived``. With ``known`` it is asked for the blocks not named there.
-    With ``missing``, groups that do not answer are left out, and entered there.
+    The ``database`` named ``system`` stands for all databases. ``archived(group)`` is the index up
+    to which a group's log is archived, and the server must have applied at least that. Blocks that
+    are listed in ``known`` are not fetched again. If ``missing`` is given, groups that do not
+    answer are skipped and recorded in it.
     """
     address = _first_that_answers(addresses)
 
@@ -523,7 +527,7 @@ def _rows(
                     raise GroupUnavailable(of_group(group, reason)) from error
                 if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
                     raise
-                records = run(None)  # a release with one database refuses it on ``system``
+                records = run(None)  # releases with a single database refuse a backup of ``system``
             yield (record["part"] for record in records)
 
     with (
@@ -708,7 +712,8 @@ def _send(saved: SavedBackup, address: str, choice: RestoreChoice) -> None:
     click.echo(f"{saved.name}: {_described(contents.head, is_whole=not contents.missing_groups)}")
     with _restoring(address) as (run, show):
         restored = restore_backup(saved, run, choice, show)
-    with suppress(OSError):  # the exit status must say that it was done
+    # The restore has succeeded, so a failure to print must not change the exit status.
+    with suppress(OSError):
         _report(restored)
 
 
@@ -750,7 +755,11 @@ def _session(address: str, database: str) -> Iterator[neo4j.Session]:
 
 @contextmanager
 def _refusals(address: str, *, ends: bool = False) -> Iterator[None]:
-    """Raise the driver's errors as those of a command. ``ends``: a restore is being completed."""
+    """Convert the driver's errors to ``Failed`` or ``CommandOutcomeUnknown``.
+
+    ``ends`` says that the statement completes a restore, so a lost connection leaves the outcome
+    unknown.
+    """
     try:
         yield
     except Neo4jError as error:

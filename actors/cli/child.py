@@ -2,8 +2,8 @@
 
     python -m rayft.actors.cli.child PARENT_PROCESS_ID FLAG...
 
-The end of a parent shows in the child's parent id, whichever way it ended, and whichever of its
-threads had started the child.
+The child polls its parent's process id, which changes when the parent exits. That works however the
+parent ended, and whichever of its threads had started the child.
 """
 
 from __future__ import annotations

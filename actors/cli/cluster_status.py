@@ -85,8 +85,10 @@ class ClusterStatus:
     leader: int | None
     can_lose: int  # the number of further server failures that the cluster tolerates
     problems: tuple[str, ...]
-    term: int | None = None  # as the server that was asked knows it; None: it does not answer
-    refused_writes: str = ""  # "all", "adding", "large"; empty if the leader takes all
+    # The term known to the server that was asked; None if that server does not answer.
+    term: int | None = None
+    # Which writes the leader refuses: "all", "adding", "large", or "" for none.
+    refused_writes: str = ""
     databases: DatabasesStatus | None = None  # None: unknown
 
     @property
@@ -98,7 +100,10 @@ class ClusterStatus:
         return f"{self.state()} {_tolerance(self.can_lose) or fragile}"
 
     def state(self, whole: str = "the cluster") -> str:
-        """In words: who leads, and whether anybody is behind. ``whole`` names all the servers."""
+        """Describe which server leads, and which servers are down or behind.
+
+        ``whole`` is the text's name for the set of servers, such as "group 2".
+        """
         voters = [server for server in self.servers if server.role in VOTERS]
         if self.leader is None:
             up = sum(server.health == "up" for server in voters)
@@ -162,7 +167,10 @@ def status_of(
 
 
 def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
-    """The statuses of a cluster's groups. To stop a host is to stop its servers in all of them."""
+    """Adjust the status of each Raft group for the hosts that it shares with other groups.
+
+    Stopping a host stops its servers in all groups, so every group must be able to spare it.
+    """
     if len(groups) == 1:
         return dict(groups)
     members = [s for one in groups.values() for s in one.servers if s.role not in _NO_MEMBERS]
@@ -184,7 +192,7 @@ def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
 
 
 def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
-    """The first group's JSON object, with the problems of all groups and a list of them."""
+    """Return the first group's status as JSON, extended by all groups' problems and statuses."""
     first = next(iter(groups.values()))
     if len(groups) == 1:
         return first.as_json()

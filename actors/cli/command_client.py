@@ -105,9 +105,9 @@ def _keep(context: click.Context, parameter: click.Parameter, value: str | None)
 class ServerAddress(click.ParamType):  # type: ignore[type-arg]  # generic only from 8.4
     """The address of any server, in the form that ``connected`` takes.
 
-    A ``routed`` command goes on with other servers, unless the scheme is ``bolt``. The others talk
-    to the named server under any scheme, because they must work while the cluster has no leader.
-    A command that ``opens`` takes a data directory, too, and must pass its address to ``served``.
+    A ``routed`` command fails over to other servers, unless the scheme is ``bolt``. Other commands
+    talk only to the named server, because they must work while the cluster has no leader. With
+    ``opens``, a data directory is accepted too, and the command must pass the value to ``served``.
     """
 
     name = "address"
@@ -189,21 +189,21 @@ _database_flag = click.option(
 # Like ``address_option``, for a command that fails over to other servers. It adds ``database``.
 cluster_option = flags(_address_flag(routed=True), _login_options, _database_flag)
 
-# Variants of both decorators for the commands that also accept a data directory.
+# Like ``address_option`` and ``cluster_option``, for commands that also accept a data directory.
 server_option = flags(_address_flag(routed=False, opens=True), _login_options)
 database_option = flags(_address_flag(routed=True, opens=True), _login_options, _database_flag)
 
 
 def directory_as_address(arguments: Sequence[str]) -> list[str]:
-    """Take a command's first argument for its ``--address``, if that holds a database."""
+    """Insert ``--address`` before the first argument if that argument is a database directory."""
     is_directory = bool(arguments) and holds_database(arguments[0])
     return ["--address", *arguments] if is_directory else list(arguments)
 
 
 def served(address: str, *, writes: bool) -> str:
-    """Open an address that is a directory until the command ends, and return where it is served.
+    """Return a Bolt address. If ``address`` is a directory, serve it until the command ends.
 
-    A command that ``writes`` makes a directory that is missing. Raises ``Failed``.
+    With ``writes``, a missing database is created. Raises ``Failed``.
     """
     if not address.startswith("/"):
         return address
@@ -228,7 +228,7 @@ def served(address: str, *, writes: bool) -> str:
 def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]:
     """Yield a driver that is connected to a server. Raises ``Failed`` if it cannot connect.
 
-    ``ask_name``: a person is there to be asked for a user name if the server wants one.
+    With ``ask_name``, prompt for a user name if the server requires a login.
     """
     meta, name = click.get_current_context().meta, f"{__name__}.username"
     if ask_name and not meta.get(name) and _wants_login(address):
@@ -256,7 +256,7 @@ def new_driver(address: str) -> neo4j.Driver:
 
 
 def driver_with(address: str, login: tuple[str, str] | None) -> neo4j.Driver:
-    """A driver with the limits of all commands. It connects when it is first used."""
+    """Create a driver with the timeouts that all commands use. It connects on first use."""
     return neo4j.GraphDatabase.driver(_url(address), **_LIMITS, auth=login)
 
 

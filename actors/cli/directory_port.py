@@ -1,4 +1,4 @@
-"""Lets a command use a data directory as if a server had it: at a port that only it can use.
+"""Serves a data directory at a private TCP port, so that a command can treat it as a server.
 
 Commands talk to Neo4j's driver, which knows only TCP. ``Database.serve`` would open the database
 to all users of the machine, and cannot reach a directory that another process serves. So this port
@@ -31,7 +31,8 @@ CONNECT_SECONDS_MAX = 60.0
 def directory_port(root: Path, *, writes: bool) -> Iterator[str]:
     """Open a directory, and yield its ``bolt://`` address. Raises ``RayftError``.
 
-    It is shared, unless the command only reads one that this user has never shared.
+    The directory is opened in shared mode. It is opened read-only instead if the command only
+    reads, no process serves the directory, and this user has never shared it.
     """
     shared = writes or was_shared(root) or is_served(root)
     with (
@@ -43,7 +44,7 @@ def directory_port(root: Path, *, writes: bool) -> Iterator[str]:
         try:
             yield f"bolt://{HOST}:{listening.getsockname()[1]}"
         finally:
-            with suppress(OSError):  # this wakes the thread
+            with suppress(OSError):  # the shutdown wakes the thread that waits in accept()
                 listening.shutdown(socket.SHUT_RDWR)
 
 
@@ -66,7 +67,8 @@ def _is_own(peer: tuple[str, int], port: tuple[str, int]) -> bool:
 def _relay(client: socket.socket, pool: DirectoryPool) -> None:
     with client, suppress(OSError, RayftError):  # the driver reports the lost connection
         client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        pool.give(pool.take(CONNECT_SECONDS_MAX))  # this waits until another process has taken over
+        # If the process that served the directory has ended, wait until another has taken over.
+        pool.give(pool.take(CONNECT_SECONDS_MAX))
         with pool.open_socket() as server:
             server.settimeout(None)
             answers = threading.Thread(target=_copy, args=(server, client), daemon=True)

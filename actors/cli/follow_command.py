@@ -119,7 +119,10 @@ def _take_over(address: str, only: str) -> None:
 
 
 def _lags_at_source(address: str, taken: TakenOver, only: str) -> list[Lag] | None:
-    """The standby's lag behind its source; None unless that same cluster answers in time."""
+    """Ask the source cluster how far the standby lags behind it.
+
+    Returns None if the source does not answer in time, or another cluster now has its address.
+    """
     found: list[list[Lag]] = []
     if len({(report.source, report.source_cluster_id) for report in taken.reports}) != 1:
         return None
@@ -158,7 +161,7 @@ def _keep_following(source: str, address: str, only: str, replace: bool, confirm
 
 
 class _LagPrinter:
-    """Prints a standby's lag periodically, and when it changes."""
+    """Prints a standby's lag when it has changed, with a limit on how often."""
 
     def __init__(self) -> None:
         self._said = ""

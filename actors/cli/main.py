@@ -1,7 +1,7 @@
 """The ``rayft`` command: check, start, watch, stop.
 
-A first word that is a name of ``SUBCOMMANDS`` makes it a command about a cluster, or about a
-directory, that is there already: its module is imported then, and does the rest.
+If the first argument is a key of ``SUBCOMMANDS``, that subcommand's module is imported and handles
+the remaining arguments. Otherwise the command starts servers.
 """
 
 from __future__ import annotations
@@ -82,8 +82,9 @@ SUBCOMMANDS: dict[str, str] = {
 def main(argv: Sequence[str] | None = None) -> None:
     """Entry point.
 
-    Exits with 0 after a clean stop, also that of a server that was removed from its cluster; with 2
-    for a bad configuration, also if the server was removed before; with 1 otherwise.
+    Exits with 0 after a clean stop, or if the server is removed from its cluster while it runs.
+    Exits with 2 for a bad configuration, or if the server had been removed before this start. Exits
+    with 1 otherwise.
     """
     try:
         _run(argv)
@@ -121,14 +122,16 @@ def _run(argv: Sequence[str] | None) -> None:
     _on_signals(shutdown)
     _give_up_start_on_signals(shutdown)
     try:
-        if STARTED_ANEW not in environment:  # else our previous run holds these resources
+        if STARTED_ANEW not in environment:
+            # The check is skipped after a re-exec, when our own previous run holds the resources.
             check_host(plan)
         if options.check_only:
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
             return
         end = launch(plan, shutdown)
     except RayftError as error:
-        if shutdown.ended_early:  # the signal has reached what was started, too
+        if shutdown.ended_early:
+            # The stop signal has also reached our child processes, which explains the error.
             _give_up_start()
         print(f"{program_name()}: {error}", file=sys.stderr)
         sys.exit(FAILURE_STATUS)
@@ -139,13 +142,13 @@ def _run(argv: Sequence[str] | None) -> None:
 
 
 def _exit(status: int) -> NoReturn:
-    """End at once, with all that this command has started."""
+    """Exit at once, and end all processes that this command has started."""
     end_descendants()
     os._exit(status)
 
 
 def _give_up_start() -> NoReturn:
-    """Obey a signal before any server has clients, without waiting for Ray."""
+    """Exit on a stop signal during startup, without waiting for Ray. No server has clients yet."""
     report("stopped")
     _exit(0)
 
@@ -178,7 +181,8 @@ def report(line: str) -> None:
     try:
         print(line, file=_STDOUT, flush=True)
     except OSError as error:
-        if error.errno not in (errno.ENOSPC, errno.EDQUOT):  # else there may be room again later
+        if error.errno not in (errno.ENOSPC, errno.EDQUOT):
+            # Discard all further output. A full disk is exempt, since it may have room again later.
             os.dup2(os.open(os.devnull, os.O_WRONLY), _STDOUT.fileno())
 
 
@@ -188,8 +192,8 @@ class End(Enum):
     STOPPED = auto()  # a stop was requested, or the servers were removed from their cluster
     LOST = auto()  # the server was refused, and must not rejoin in its current state
     RENEWAL = auto()  # an operator has requested a restart
-    RAY_NODE_DIED = auto()  # the Ray node beneath has ended, and with it all that was on it
-    CUT_OFF = auto()  # something has died, and cannot be started without Ray's head
+    RAY_NODE_DIED = auto()  # this host's Ray node has ended, and all of its actors with it
+    CUT_OFF = auto()  # an actor has died, and restarting it needs Ray's head, which is unreachable
 
 
 _ANEW = (End.RENEWAL, End.RAY_NODE_DIED, End.CUT_OFF)
@@ -201,8 +205,8 @@ class Shutdown:
 
     # Also set when a stop is requested.
     stopped: threading.Event = field(default_factory=threading.Event)
-    settled: threading.Event = field(default_factory=threading.Event)  # the start is over
-    ended_early: bool = False  # told to stop before that
+    settled: threading.Event = field(default_factory=threading.Event)  # set when startup is over
+    ended_early: bool = False  # a stop signal arrived during startup
 
 
 def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
@@ -211,7 +215,8 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
     from rayft.actors.platform import ray_patches
     from rayft.actors.platform.process_memory import is_scarce
 
-    if is_scarce(plan.queries.server_bytes_max, len(plan.servers)):  # for all that Ray starts
+    if is_scarce(plan.queries.server_bytes_max, len(plan.servers)):
+        # All processes that Ray starts inherit this variable.
         os.environ.setdefault("PYTHONMALLOC", "malloc")
     if embedded := _is_embedded(plan):
         ray_node.prepare_embedded()
@@ -253,7 +258,8 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
                 pass
             end = End.STOPPED if stopped.is_set() else End.RAY_NODE_DIED
     finally:
-        if end not in (End.RAY_NODE_DIED, End.CUT_OFF):  # else nobody would answer
+        if end not in (End.RAY_NODE_DIED, End.CUT_OFF):
+            # In those two cases, Ray would not answer the request to stop.
             ray_node.stop_ray()
         if node is not None:
             node.stop(politely=end is not End.CUT_OFF)
@@ -304,10 +310,10 @@ def _foreign_ray_warning(address: str | None) -> str:
 
 
 def _patience_with_head(plan: LaunchPlan) -> float:
-    """How many seconds to wait for the host with Ray's head before doing without it; 0: not at all.
+    """Return how many seconds to wait for Ray's head before running without it; 0 for no wait.
 
-    A server that has never met its cluster needs the head to find it, and so do servers of one
-    machine, which have no port for other hosts.
+    The wait is unlimited for a server that needs the head to find its cluster: one that has never
+    met the cluster, or one of a single-machine cluster, which has no port for other hosts.
     """
     from rayft.actors.database.storage.data_directory import DataDirectory
 
@@ -319,13 +325,14 @@ def _patience_with_head(plan: LaunchPlan) -> float:
         return inf
     if os.environ.get(STARTED_ANEW) == End.CUT_OFF.name:
         return 0.0  # the previous run has just waited
-    is_listed = server.member.server_id in plan.coordination.joining  # it starts with the others
+    # A host that the coordination file marks with "join" starts together with the founders.
+    is_listed = server.member.server_id in plan.coordination.joining
     others_run = STARTED_ANEW in os.environ or (server.joins and not (is_member or is_listed))
     return HEAD_SECONDS_AGAIN if others_run else HEAD_SECONDS
 
 
 def _only_head(plan: LaunchPlan) -> bool:
-    """Whether the one server was removed, and its host is needed all the same, as Ray's head."""
+    """Whether this host's server was removed, so that the host only serves as Ray's head."""
     return plan.mode == "one" and _is_removed(plan)
 
 
@@ -374,7 +381,8 @@ def _supervise(
         if not stopped.is_set() and not ground():
             return End.RAY_NODE_DIED
     finally:
-        # Else all servers ended, because they must not take part any more.
+        # There is nothing to stop if the Ray node has died, or if all servers have ended because
+        # they must not take part in the cluster any more.
         if ground() and supervisor.serves:
             report("stopping ...")
             supervisor.stop()
@@ -395,7 +403,7 @@ def _how_many(plan: LaunchPlan) -> str:
 
 def _inspect_directories(plan: LaunchPlan) -> None:
     """Refuse wrong directories before anything is started (those on this host)."""
-    if plan.mode != "one":  # the plan was made from those of a cluster on this machine
+    if plan.mode != "one":  # a local cluster's directories were already read to make the plan
         return
     from rayft.actors.database.storage.data_directory import removed_text
 
@@ -425,12 +433,12 @@ def _on_signals(shutdown: Shutdown) -> None:
 
 
 def _give_up_start_on_signals(shutdown: Shutdown) -> None:
-    """End this process, if it is told to stop while it starts and does not do so by itself.
+    """Force an exit if a stop signal arrives during startup, and the startup then hangs.
 
-    Ray waits for minutes for processes that the same signal has ended, if it went to the whole
-    group. No handler of signals runs meanwhile, as the main thread is in Ray's binary part; but
-    Python writes the signal's number to a socket. What was started ends with this process, and no
-    server has clients yet.
+    A signal to the whole process group also ends Ray's processes, and Ray then waits for them for
+    minutes. Python's signal handlers cannot run meanwhile, because the main thread is in Ray's
+    native code. But Python writes the signal's number to a socket, which a thread watches. Child
+    processes end with this process, and no server has clients yet.
     """
     reader, writer = socket.socketpair()
     writer.setblocking(False)

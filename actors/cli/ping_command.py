@@ -1,6 +1,6 @@
-"""``rayft ping``: send an entry through the log by way of each server, and read from each.
+"""``rayft ping``: times one write to the log and one read through each server.
 
-So it shows what a client of each server would notice now, which the state of the servers does not.
+Unlike the servers' status, this shows what a client of each server would experience right now.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ def _members(address: str, database: str | None) -> list[neo4j.Record]:
 
 
 def _times(address: str, database: str | None) -> tuple[float, float] | str:
-    """Milliseconds of a write and of a read, each the median of some; or what went wrong."""
+    """Return the median write and read latencies in milliseconds, or an error text."""
     try:
         with (
             connected(address) as driver,

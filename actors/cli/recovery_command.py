@@ -85,7 +85,7 @@ def _command(directory: Path, confirmed: str | None) -> None:
 
 
 def _has_groups(directory: Path) -> bool:
-    """Whether a directory is that of the first or of a further group among several."""
+    """Whether a data directory belongs to a cluster with more than one Raft group."""
     own = directory.resolve()
     first = own.parent.parent / own.name
     is_further = first.is_dir() and own in group_directories(first).values()

@@ -2,8 +2,8 @@
 
 A server is asked to restart over Bolt (``RESTART SERVER 2``); the command that runs it hands a
 leadership over, lets clients finish, ends the server and its gateway, and starts them again. A
-command of ``--server_id`` starts itself anew for that, so it runs the version that is installed by
-then: that is how a cluster is upgraded.
+command that was started with ``--server_id`` also re-executes itself, so it runs the version that
+is installed by then: that is how a cluster is upgraded.
 
 The restart begins only if the cluster is healthy, and the leader comes last. The next server
 restarts when the previous one is back with a new ``incarnation`` and has reached the leader's log
@@ -38,7 +38,10 @@ class ClusterPort(Protocol):
     """The cluster as an operator reaches it."""
 
     def rows(self) -> Sequence[Row] | None:
-        """The rows of SHOW SERVERS, with a ``group`` if there are several; None without answer."""
+        """Return the rows of SHOW SERVERS, or None if the cluster does not answer.
+
+        If the cluster has several groups, each row also has the key ``group``.
+        """
 
     def restart(self, server_id: int) -> None:
         """Send RESTART SERVER. Raises an error if the cluster refuses it."""
@@ -98,7 +101,7 @@ def restart_servers(
 
 
 def _by_group(rows: Sequence[Row]) -> dict[str, list[Row]]:
-    """The rows of each group, by the words with which a message about that group begins."""
+    """Split the rows by Raft group. The key is a message prefix: "group 2: ", or ""."""
     groups: dict[str, list[Row]] = {}
     for row in rows:
         groups.setdefault(f"group {row['group']}: " if "group" in row else "", []).append(row)

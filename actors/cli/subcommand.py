@@ -14,7 +14,8 @@ from rayft.actors.launch.help_page import program_name
 __all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
 
 COMMAND_NAMES = ("memgraph_ha", "rayft")  # pyproject.toml installs the command under both
-# How one command starts another. With -P, no file of the working directory is taken for a module.
+# The command line that runs ``rayft`` as a subprocess. With -P, Python imports no modules from the
+# working directory.
 PROGRAM = (sys.executable, "-P", "-m", "rayft.actors.cli")
 NOT_DONE_STATUS = 1
 # The exit status of a process that SIGPIPE has killed, as usual when the output pipe is closed.
@@ -52,7 +53,7 @@ def run_subcommand(
 
 @contextmanager
 def _interrupts_unmasked() -> Iterator[None]:
-    """Raise an interrupt again if the driver has failed while it cleaned up after that."""
+    """Re-raise a ``KeyboardInterrupt`` that an error in the driver's cleanup has masked."""
     try:
         yield
     except BufferError as error:  # the interrupted read still holds a view of its buffer

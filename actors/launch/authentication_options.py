@@ -38,7 +38,8 @@ NEO4J, MEMGRAPH_USER, MEMGRAPH_PASSWORD = "NEO4J_AUTH", "MEMGRAPH_USER", "MEMGRA
 _OIDC = "--auth_oidc_"
 _FORM = "name:password, on one line"
 
-# A decorator: the command takes these flags; give them to ``read_authentication_options``.
+# A decorator that adds these flags to a command. Pass their values to
+# ``read_authentication_options``.
 authentication_options = flags(
     click.option(
         ENABLED_FLAG,
@@ -177,7 +178,7 @@ def _parted(text: str, place: str) -> tuple[str, str]:
 def check_access(address: str, bolt: BoltSettings, *, insecure: bool) -> None:
     """Check that clients may be served at ``address``. Raises ``ConfigurationError``.
 
-    ``insecure``: the operator has said that nobody need log on there.
+    ``insecure`` is the operator's explicit permission to serve clients without authentication.
     """
     if is_loopback(address) or insecure or bolt.authentication.enabled:
         return

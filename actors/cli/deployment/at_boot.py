@@ -24,7 +24,7 @@ from rayft.actors.cli.subcommand import PROGRAM
 __all__ = ["FLAG", "forget", "remember"]
 
 FLAG = "--at-boot"
-_MARK = "# memgraph_ha start --at-boot"  # as in the crontabs that releases have written
+_MARK = "# memgraph_ha start --at-boot"  # must match the lines that earlier releases wrote
 _SECONDS_MAX = 10.0
 # Variables that are not saved, because they describe the login, the shell, or a run of "ray up".
 _PASSING = {"_", "OLDPWD", "PWD", "SHLVL", "TERM", "XDG_RUNTIME_DIR", "XDG_SESSION_ID"}

@@ -55,7 +55,7 @@ def _provider(config: Mapping[str, Any]) -> Any:
 
 
 def _types(config: Mapping[str, Any]) -> list[str]:
-    """Types of machines that are wanted besides the head's."""
+    """The names of the node types for which the configuration asks for at least one worker."""
     types = config["available_node_types"]
     return [name for name, wanted in types.items() if wanted.get("min_workers", 0) > 0]
 
@@ -90,7 +90,7 @@ def _nodes(
 def _address(provider: Any, node: str) -> str:
     deadline = time.monotonic() + MACHINE_SECONDS_MAX
     while time.monotonic() < deadline:
-        provider.non_terminated_nodes({})  # providers answer from what they listed last
+        provider.non_terminated_nodes({})  # refresh the provider's cached list of nodes
         address = provider.internal_ip(node) if provider.is_running(node) else None
         if address:
             return str(address)

@@ -144,9 +144,10 @@ class DaemonFiles:
 
 
 def start(arguments: Sequence[str]) -> int:
-    """``rayft start``: start this host's server in the background; the exit status.
+    """Run ``rayft start``: start this host's server in the background, and return the exit status.
 
-    0 also if it runs already. 1: it is not there yet, or cannot be; the lines before say why.
+    The status is 0 if the server has started or was already running. It is 1 if the server has
+    failed or is still starting, and the output says why.
     """
     if {"-h", "--help"} & set(arguments):
         print(_START_HELP, end="")
@@ -174,7 +175,7 @@ def start(arguments: Sequence[str]) -> int:
     if not new:
         _compare(files, server_id, arguments)
     else:
-        check_room(plan.durability_directory)  # the daemon has no output of its own
+        check_room(plan.durability_directory)  # check here, since the daemon cannot print an error
         daemon = [*PROGRAM, "keep", *arguments]
         subprocess.Popen(  # noqa: S603  # our own argument list, no shell
             daemon,
@@ -183,7 +184,8 @@ def start(arguments: Sequence[str]) -> int:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-    # The first server's host is Ray's head: until it is there, no other server can begin.
+    # The first server's host is Ray's head, and the other servers start only after it. So wait only
+    # until the first server listens, not until the cluster is ready.
     first = plan.servers[0].member == plan.coordination.members[0]
     there = f"server {server_id}: Bolt on " if first else "ready: "
     return _wait_until_there(files, there, show=new)
@@ -192,7 +194,7 @@ def start(arguments: Sequence[str]) -> int:
 def _with_own_id(arguments: Sequence[str]) -> list[str]:
     """``arguments`` with a ``--server_id``: the one given, or that of this host.
 
-    Ends the process with status 2 if the coordination file has no server, or several, for it.
+    Exits with status 2 unless the coordination file has exactly one server for this host.
     """
     options = parse(arguments)
     if options.server_id is not None or options.coordination_config_file is None:
@@ -235,7 +237,9 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
     shown = 0
     while True:
         begun = bool(files.read())
-        gone = begun and not files.is_kept()  # an earlier lock test could reject a new daemon
+        # Test the lock only once the daemon has written its record. The test takes the lock
+        # briefly, which could make a starting daemon give up.
+        gone = begun and not files.is_kept()
         lines = files.said().splitlines() if begun else []
         for line in lines[shown:] if show else ():
             print(line, flush=True)
@@ -255,7 +259,7 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
 
 
 def stop(arguments: Sequence[str]) -> int:
-    """``rayft stop``: end what ``start`` started on this host; the exit status."""
+    """Run ``rayft stop``: stop this host's background servers, and return the exit status."""
     if {"-h", "--help"} & set(arguments):
         print(_STOP_HELP, end="")
         return 0
@@ -283,7 +287,7 @@ def stop(arguments: Sequence[str]) -> int:
 
 
 def keep(arguments: Sequence[str]) -> int:
-    """The process behind ``start``: run the command of the foreground until it should end."""
+    """Run the daemon of ``rayft start``, which keeps the foreground command running."""
     plan = check(parse(arguments))
     files = DaemonFiles.of(plan.durability_directory, plan.servers[0].member.server_id)
     lock = files.lock()
@@ -344,7 +348,7 @@ class _Daemon:
             child = self.begin()
 
     def _wait_for(self, child: subprocess.Popen[bytes]) -> int | None:
-        """Wait for the command's end (None), or for a signal, whose sender is returned."""
+        """Return None when the command exits, or the sender's process id on a stop signal."""
         while child.poll() is None:
             heard = _next_signal(WAKE_SECONDS, _HEARD)
             if heard is not None and heard[0] != signal.SIGCHLD:
@@ -352,7 +356,7 @@ class _Daemon:
         return None
 
     def _end(self, child: subprocess.Popen[bytes], *, by_ray: bool) -> None:
-        """Stop the command. Where Ray has ended already there is nothing left to hand over."""
+        """Stop the command. After ``ray stop``, wait only briefly: no handover is possible."""
         if by_ray:
             at_boot.forget()
             stop_workers_in_background(self._files.log)

@@ -1,9 +1,9 @@
 """``rayft check``: do ``cluster.yaml``, the coordination file and the hosts agree?
 
-There are three checks, none of which changes anything: the file by itself (Ray's own schema), the
-file against the servers of the coordination file that it has the hosts start with, and every host,
-by ssh, all at once (``host_facts.py``). The output has a line for each host and one for each
-problem.
+There are three checks, none of which changes anything. ``cluster.yaml`` is validated against Ray's
+schema. Its hosts are compared with the coordination file that its start commands name. All hosts
+are probed in parallel over ssh (``host_facts.py``). The output has a line for each host and one for
+each problem.
 """
 
 from __future__ import annotations
@@ -55,14 +55,14 @@ def schema_problem(file: Path) -> str:
         place = ".".join(str(step) for step in error.absolute_path)
         return f"{place + ': ' if place else ''}{error.message}"
     except OSError:
-        return ""  # another version of Ray keeps it elsewhere
+        return ""  # skip the check: this version of Ray keeps its schema elsewhere
     return ""
 
 
 def start_flags(launch: Launch, file: str) -> dict[str, str]:
-    """The flags that have a value, by name, with which the workers start their servers.
+    """Return the flags of the workers' ``rayft start`` command that have a value, by name.
 
-    Raises RayftError: there is no such command.
+    Raises ``RayftError`` if the workers do not run that command.
     """
     for command in launch.start:
         words = shlex.split(command)
@@ -148,7 +148,7 @@ def compare_hosts(
 ) -> dict[int, list[Problem]]:
     """Return the problems by server id. The other hosts are compared with the first one.
 
-    ``installs``: ``ray up`` installs what is missing, so that is no problem yet.
+    ``installs`` says that ``ray up`` will install rayft, so a host that lacks it is not reported.
     """
     problems: dict[int, list[Problem]] = {}
     if not found:
@@ -171,7 +171,7 @@ def compare_hosts(
         mine += [
             Problem(f"it cannot reach {place}: {_CLOSED}", fatal=False)
             for place in facts.unreachable
-            if place.split()[0] in seen  # else the host is off
+            if place.split()[0] in seen  # ignore the ports of hosts that are down
         ]
         if not facts.addresses:
             text = f"{member.host} leads to a host whose own address is another one (NAT?): "

@@ -42,10 +42,10 @@ class HostFacts:
     python: str
     ray: str
     rayft: str
-    token: str  # a fingerprint; "" if there is none
+    token: str  # a fingerprint of Ray's authentication token; "" if there is none
     addresses: tuple[str, ...]  # the queried addresses that belong to this host
-    directories: dict[str, str]  # data directories: the cluster of each
-    clock: float  # seconds by which it is ahead of this host's
+    directories: dict[str, str]  # the name of each data directory -> its cluster id
+    clock: float  # seconds by which the probed host's clock is ahead of ours
     clock_doubt: float = 0.0  # the uncertainty of ``clock``, in seconds
     unreachable: tuple[str, ...] = ()  # other hosts' ports that do not respond
 

@@ -67,7 +67,7 @@ def _version(package: str) -> str:
 
 
 def _token() -> str:
-    """A fingerprint of Ray's token, which itself stays where it is."""
+    """Return a fingerprint of Ray's token, so that the token itself never leaves the host."""
     if (os.environ.get("RAY_AUTH_MODE") or "token").lower() != "token":
         return ""
     path = os.environ.get("RAY_AUTH_TOKEN_PATH") or "~/.ray/auth_token"
@@ -81,7 +81,7 @@ def _token() -> str:
 
 
 def is_of_this_host(host: str) -> bool:
-    """Whether an address or name is this host's own: only such a one can be bound."""
+    """Whether an address or name belongs to this host, tested by binding a socket to it."""
     try:
         found = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)
     except OSError:

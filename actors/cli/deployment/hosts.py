@@ -54,7 +54,8 @@ __all__ = [
 #: Written by ``ray up`` on the head's host.
 BOOTSTRAP = "~/ray_bootstrap_config.yaml"
 CONNECT_SECONDS_MAX = 10
-# Setup installs packages; a start waits for the server.
+# The timeout of a remote command. It is long because setup commands install packages, and start
+# commands wait for the server.
 COMMAND_SECONDS_MAX = 1800.0
 LEADER_SECONDS_MAX = 60.0
 SHOWN_LINES_MAX = 12
@@ -83,9 +84,9 @@ class Launch:
 
     @staticmethod
     def read(file: Path, find: Callable[[dict[str, Any]], tuple[str, ...]] | None = None) -> Launch:
-        """Read a ``cluster.yaml``, or what ``ray up`` makes of it on the head.
+        """Read a ``cluster.yaml``, or the processed copy that ``ray up`` leaves on the head.
 
-        ``find``: tells the workers' addresses where the provider is a cloud, which has them.
+        For a cloud provider, ``find`` gets the configuration and returns the workers' addresses.
 
         Raises:
             RayftError: the file is missing, or is not what it should be.
@@ -104,14 +105,14 @@ class Launch:
             workers = provider["worker_ips"] if local or find is None else find(found)
             common = found.get("setup_commands") or []
             setup = found.get("worker_setup_commands") or []
-            if setup[: len(common)] != common:  # ``ray up`` has not yet merged them
+            if setup[: len(common)] != common:  # ``ray up`` has not yet merged the two lists
                 setup = common + setup
             return Launch(
                 head=provider["head_ip"] if local else "",
                 workers=tuple(workers),
                 user=auth["ssh_user"],
                 key=auth.get("ssh_private_key") or "",
-                # Ray's token is among them from Ray 2.61 on.
+                # Always copy Ray's token. Ray adds it to the mounts itself only from 2.61 on.
                 file_mounts={TOKEN: TOKEN, **(found.get("file_mounts") or {})},
                 rsync_exclude=tuple(found.get("rsync_exclude") or ()),
                 setup=(*(found.get("initialization_commands") or ()), *setup),
@@ -147,7 +148,8 @@ class Shell:
         Raises:
             HostFailed: the host cannot be reached, or the command fails; with its last words.
         """
-        # What .bashrc sets is often for interactive shells only. They complain without a terminal.
+        # Use an interactive shell, because .bashrc often applies only to those. Without a terminal,
+        # bash then prints warnings, which are filtered out (``_NOISE``).
         inner = f"source ~/.bashrc; exec 2>&1; {command}"
         shell = f"bash -l -i -c {shlex.quote(inner)} 2>&1"
         process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell here
@@ -196,7 +198,8 @@ class Shell:
         )
         if done.returncode:
             raise HostFailed(f"cannot copy {source}: {_last_words(done.stderr.splitlines())}")
-        # Files sent, directories and links made; other lines are about times and owners.
+        # These codes of rsync mean a file sent, a directory created and a link created. Other lines
+        # only concern times and owners.
         return any(line[:2] in ("<f", "cd", "cL") for line in done.stdout.splitlines())
 
     @property
@@ -326,7 +329,7 @@ def stop_workers(arguments: Sequence[str]) -> int:
 
 
 def stop_workers_in_background(log: Path) -> None:
-    """Run ``stop-workers`` apart from this process, if this is the host where ``ray up`` began."""
+    """Run ``stop-workers`` in a detached process, if this host is the head of ``ray up``."""
     try:
         launch = Launch.read(_file(()))
     except RayftError:
@@ -345,7 +348,7 @@ def stop_workers_in_background(log: Path) -> None:
 
 @contextmanager
 def _one_at_a_time() -> Iterator[None]:
-    """Hold a lock against another start or stop of the workers, which ``ray down`` ignores."""
+    """Serialize starts and stops of the workers by a lock. ``ray down`` does not wait for it."""
     with open(os.path.expanduser(LOCK), "w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

@@ -1,7 +1,7 @@
 """``rayft config``: a ``cluster.yaml`` for ``ray up``, from the coordination file.
 
-The file is text with a comment for whoever edits it, not a dump: it is meant to be read and kept.
-The repository's own ``cluster.yaml`` is what comes out for three hosts (a test holds that).
+The file is meant to be read, edited and kept, so it comes from a template with comments. A test
+checks that the repository's own ``cluster.yaml`` equals the output for three hosts.
 """
 
 from __future__ import annotations

@@ -179,7 +179,10 @@ def _run_script(session: ShellSession, name: str, lines: Iterable[str], fail_at_
 
 
 def _placed(message: str, name: str, statement: ScriptStatement) -> str:
-    """A message with the file and the line, which the server counts from the statement."""
+    """Prefix an error message with the script's name and line number.
+
+    The server counts lines from the start of the statement, so its line number is corrected.
+    """
     line = statement.line
     inside = _LINE.search(message)
     if inside:

@@ -79,7 +79,7 @@ def read_schema(driver: neo4j.Driver, database: str | None) -> SchemaNames:
 def suggestions(
     text: str, schema: SchemaNames, parameters: Iterable[str], commands: Iterable[str]
 ) -> tuple[int, list[str]]:
-    """How many characters before the cursor are replaced, and by what.
+    """Return the number of characters to replace before the cursor, and the completions.
 
     ``text`` is what stands before the cursor.
     """
@@ -120,7 +120,7 @@ def _beginning(word: str, names: Iterable[str]) -> list[str]:
 
 
 def _branches(word: str, names: Iterable[str]) -> list[str]:
-    """The full names of the branches whose full or own name begins with the word."""
+    """Complete a branch name. ``word`` may begin either ``neo4j@trial`` or just ``trial``."""
     begun = word.strip("`").lower()
     found = (name for name in names if name.startswith(begun) or f"@{begun}" in name)
     return [cypher_name(name) for name in sorted(found)]

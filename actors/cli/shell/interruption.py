@@ -68,4 +68,4 @@ class Interruption:
                 if names:
                     session.run("TERMINATE TRANSACTIONS $names", names=names).consume()
         except (DriverError, Neo4jError):
-            pass  # the query may have ended by itself; another Ctrl-C leaves it alone
+            pass  # the query may have ended already; if not, a second Ctrl-C stops waiting for it

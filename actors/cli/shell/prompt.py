@@ -82,7 +82,7 @@ def _run(session: ShellSession, text: str) -> None:
 
 
 def _with_colon(text: str) -> str:
-    """The command for a word that people type out of habit; other text as it is."""
+    """Translate a bare word such as ``quit`` to its command, ``:exit``. Other text is unchanged."""
     return _HABITS.get(text.strip().rstrip(";").lower(), text)
 
 
@@ -125,7 +125,7 @@ def _history() -> History:
 
 
 class _DiscreetHistory(FileHistory):
-    """A history in a file that no password gets into."""
+    """A history file that omits input which may contain a password."""
 
     def store_string(self, string: str) -> None:
         starts = (opening(statement.text) for statement in split_script([string]))

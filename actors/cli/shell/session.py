@@ -1,8 +1,8 @@
 """Runs the shell's statements and commands, whether typed or read from a script.
 
 A ``ShellSession`` has parameters, a database and at most one open transaction. A statement that
-fails spoils the open transaction. Those after it are refused until ``:rollback`` or ``:commit``, so
-no part of a transaction is ever done on its own.
+fails aborts the open transaction. Later statements are refused until ``:rollback`` or ``:commit``,
+so no part of a transaction is ever done on its own.
 """
 
 from __future__ import annotations
@@ -76,12 +76,12 @@ class ShellSession:
     driver: neo4j.Driver
     echo: Callable[[str], None]
     format: str
-    chatty: bool  # says what was changed, and how long it took
+    chatty: bool  # whether to print the changes and the duration after each statement
     database: str | None = None
     access_mode: str = neo4j.WRITE_ACCESS
     width: Callable[[], int] = lambda: 0  # the terminal's width; 0 without a terminal
     parameters: dict[str, Any] = field(default_factory=dict)
-    schema_changed: bool = False  # labels and the like may be new, for completion
+    schema_changed: bool = False  # the names for tab completion must be read again
     _session: neo4j.Session | None = None
     _transaction: neo4j.Transaction | None = None
     _spoilt: bool = False  # a statement of the open transaction has failed
@@ -174,7 +174,7 @@ class ShellSession:
             self.echo(line)
 
     def _start(self, text: str) -> neo4j.Result:
-        """Send a query. Outside a transaction, it is sent again while the cluster elects."""
+        """Send a query. Outside a transaction, retry it while the cluster has no leader."""
         if self._transaction is not None:
             return self._transaction.run(text, self.parameters)
         query = neo4j.Query(text, metadata=self._metadata)
@@ -334,7 +334,7 @@ class ShellSession:
 
 
 def script_pieces(file: Any) -> Iterator[str]:
-    """Whole lines of a text file, as many at a time as are read at once."""
+    """Yield a text file in pieces of whole lines, each of about ``_PIECE_CHARS`` characters."""
     while lines := file.readlines(_PIECE_CHARS):
         yield "".join(lines)
 

@@ -129,7 +129,11 @@ def _reading(address: str, database: str | None) -> Iterator[Transaction]:
 def _graph_reader(
     driver: neo4j.Driver, address: str, database: str | None
 ) -> Iterator[ExportReader]:
-    """Read a Rayft as ``Database.export`` does. The driver lacks vectors before its version 6."""
+    """Yield a reader of the graph at one moment.
+
+    A Rayft server is read through our Python handle, as in ``Database.export``, because Neo4j's
+    driver supports vectors only from version 6. Other servers are read through the driver.
+    """
     is_rayft = "Rayft" in driver.get_server_info().agent
     with _reading(address, database) if is_rayft else one_state(driver, database) as transaction:
         yield ExportReader(transaction)
@@ -138,7 +142,7 @@ def _graph_reader(
 def _write_result(
     address: str, database: str | None, query: str, form: str, path: Path, raw: bool
 ) -> int:
-    """Write a query's rows. The handle gets them by columns, which the driver cannot."""
+    """Write a query's rows. Uses our Python handle, since Neo4j's driver cannot fetch columns."""
     with _reading(address, database) as transaction:
         result = transaction.query(query)
         return write_rows(path, form, result.keys(), map(Record.values, result), raw=raw)

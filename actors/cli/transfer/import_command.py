@@ -421,7 +421,7 @@ def _copy(
     flags: dict[str, Any],
     nested: bool,
 ) -> None:
-    """Copy a running database. Without a cluster, which only a check allows, just read it."""
+    """Copy a running database into ``cluster``. In a dry run, ``cluster`` may be None."""
     existing = _check_target(cluster, source, flags) if cluster else SourceSchema()
     graph, wanted = read_source(stack, source, flags, nested)
     schema = missing_schema(wanted, existing, nested)
@@ -470,7 +470,8 @@ def _write_copy(
             f"{source} has changed since its copy was interrupted, so the copy cannot resume. Add "
             "--undo to delete what was imported and begin again"
         )
-    # Constraints must hold for the rows, while an index is faster to build from all of them.
+    # Create constraints first, so that they check the imported rows. Create indexes last, because
+    # building one from all rows is faster.
     refused = _create_all(cluster, schema.constraints)
     with rows_bar(graph.counts.total) as progress:
         importer = Importer(cluster, name, source, skipped_max=skipped_max, progress=progress)
@@ -493,7 +494,7 @@ def _write_copy(
 
 
 def _create_all(cluster: Cluster, statements: Sequence[str]) -> int:
-    """Run statements about the schema, and return how many of them the graph's data has refused."""
+    """Run schema statements, and return how many failed, such as on data that violates them."""
     refused = 0
     for statement in statements:
         try:

@@ -56,14 +56,18 @@ def make_plan(
     append: bool,
     refreshes: bool,
 ) -> ImportPlan:
-    """Settle the mappings, and show them. Raises ``FileProblem`` if nobody can be asked."""
+    """Decide how each table maps to the graph, and print the mappings.
+
+    Raises ``FileProblem`` if a question remains and there is no terminal to ask it on.
+    """
     if saved:
         proposal = saved_proposal(files, saved)
         options = options.of_files(saved.options)
     else:
         proposal, options = _settled(files, options, database, refreshes)
     plan = ImportPlan.of(files, proposal, options, append=append)
-    # Neo4j's headers have said everything, and an export may have hundreds of files.
+    # Do not describe tables with neo4j-admin headers unless something was guessed: their headers
+    # state the mapping already, and an export may have hundreds of files.
     for table in plan.tables:
         if not any(":" in name for name in table.table.header) or proposal.is_guessed:
             click.echo("\n".join(describe(table)), err=True)
@@ -90,7 +94,8 @@ def _settled(
             if answers:
                 click.echo(f"Next time, add: {' '.join(map(str, answers))}", err=True)
             return proposal, options
-        answers.append(_ask(proposal.questions[0]))  # its answer may settle others
+        # Ask one question at a time, because its answer may settle the others.
+        answers.append(_ask(proposal.questions[0]))
         options = options.answered(answers[-1])
 
 

@@ -74,7 +74,7 @@ class FileOrAddress(click.Path):
                 return SourceAddress.parse(value)
             except FileProblem as error:
                 self.fail(str(error))
-        if "@" in value:  # the message must not repeat the text
+        if "@" in value:  # do not echo the address, which may contain a password
             self.fail(
                 "an address cannot contain a login; use --source-username with "
                 f"--source-password-file or the variable {PASSWORD_VARIABLE}"
@@ -91,7 +91,7 @@ class FileOrAddress(click.Path):
 
 
 def source_login(given: dict[str, Any]) -> SourceLogin:
-    """The login for SQL databases. Nobody is asked, since their drivers may need no password."""
+    """Return the login for SQL databases. It never prompts, since they may need no password."""
     name, password = given["source_username"] or "", os.environ.get(PASSWORD_VARIABLE, "")
     if file := given["source_password_file"]:
         password = read_password(name, file, "--source-password-file", PASSWORD_VARIABLE)
@@ -101,7 +101,7 @@ def source_login(given: dict[str, Any]) -> SourceLogin:
 def read_source(
     stack: ExitStack, address: ClusterAddress, given: dict[str, Any], nested: bool
 ) -> tuple[SourceGraph, SourceSchema]:
-    """Read a database. The graph's files last as long as ``stack``.
+    """Read a database into temporary files, which are deleted when ``stack`` closes.
 
     ``nested`` says whether the target stores nested values. The schema's ``problems`` include those
     of the graph. Raises ``Failed``.
@@ -136,7 +136,7 @@ def _failures(address: ClusterAddress) -> Iterator[None]:
     except Neo4jError as error:
         reason = str(error.message).rstrip(".")
         raise Failed(f"{address} cannot be read: {reason}. Nothing was imported.") from None
-    except (DriverError, ValueError) as error:  # the latter: the host's name is unknown
+    except (DriverError, ValueError) as error:  # ValueError means an unknown host name
         raise Failed(
             f"no answer from {address} ({error}). Give the Bolt address of a running server, with "
             "neo4j+s:// if it requires encryption. Nothing was imported."

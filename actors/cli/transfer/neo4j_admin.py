@@ -1,7 +1,7 @@
-"""The arguments of ``neo4j-admin import``, of Neo4j 3 to 2026, as those of ``rayft import``.
+"""Translates the arguments of ``neo4j-admin import`` (Neo4j 3 to 2026) for ``rayft import``.
 
 Flags that both commands have pass unchanged. Of the others, some have another name here, and some
-choose nothing: they tune Neo4j's store, or ask for what the import does anyway.
+are ignored: they tune Neo4j's store, or ask for what the import does anyway.
 """
 
 from __future__ import annotations
@@ -45,7 +45,8 @@ _VALUED: Final = {
 }
 _QUOTES: Final = {'"': "csv", "'": "apostrophes", "U+0022": "csv", "U+0027": "apostrophes"}
 _NAMED_GROUP: Final = re.compile(r"(--nodes|--relationships):(.+)")  # Neo4j 3's syntax
-# In a file of arguments: a comment or a word. A backslash is no escape, since patterns have them.
+# Matches a comment or a word in a file of arguments. A backslash does not escape, because file name
+# patterns contain backslashes.
 _WORD: Final = re.compile(r"""#.*|(?:"[^"\n]*"|'[^'\n]*'|\S)+""")
 _QUOTED: Final = re.compile(r"""(["'])(.*?)\1""")
 
@@ -88,7 +89,7 @@ def _with_value(flag: str, value: str) -> list[str]:
 
 
 def _expanded(arguments: Sequence[str]) -> Iterator[str]:
-    """Yield the arguments, with those in a file for each ``@FILE``."""
+    """Yield the arguments, replacing each ``@FILE`` by the arguments in that file."""
     for word in arguments:
         if not word.startswith("@") or Path(word).exists() or not Path(word[1:]).is_file():
             yield word

@@ -32,9 +32,9 @@ class _Rate(ProgressColumn):
 
 @contextmanager
 def rows_bar(total: int) -> Iterator[Callable[..., None]]:
-    """On a terminal, a bar with rows, rate and time left.
+    """Show a progress bar with rows, rate and time left, if there is a terminal.
 
-    It is to be called with numbers of new rows, or without one for each row.
+    Yields a function that advances the bar by a number of rows, by default one.
     """
     columns = (BarColumn(), MofNCompleteColumn(), _Rate(), TimeRemainingColumn())
     console = Console(stderr=True)
