@@ -66,9 +66,7 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         return groups
 
     def made(self) -> list[AdjacencyGroup]:
-        """Return all existing versions of groups: those in ``base``, and those cached by
-        batches.
-        """
+        """Return all group objects: those in ``base``, and the versions cached by batches."""
         later = [group for batch in self._batches for group in batch.groups.copy().values()]
         return [*self.base.values(), *later]
 

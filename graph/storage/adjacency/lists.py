@@ -345,9 +345,7 @@ class Adjacency:
     def _copied(
         self, types: Selection, ids: IntArray
     ) -> tuple[FlatAdjacency | None, IntArray | None]:
-        """Return a flat copy worth using for ``ids``, if any, and the rows for which it is
-        stale.
-        """
+        """Return a flat copy worth using for ``ids``, if any, and the rows where it is stale."""
         known = self._copies.get(types)
         if known is None or (lists := known[0].lists) is None:
             return None, None

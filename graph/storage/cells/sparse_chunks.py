@@ -93,9 +93,7 @@ class CellArrays(NamedTuple):
         return np.where(self.places.take(found, mode="clip") == places, found, -1)
 
     def spans(self, offsets: IntArray) -> tuple[IntArray, IntArray]:
-        """Return the positions of all cells of the entities at ``offsets``, and each one's
-        count.
-        """
+        """Return the cell positions of the entities at ``offsets``, and each entity's count."""
         firsts = (offsets << _NAME_BITS).astype(np.uint32)
         starts = self.places.searchsorted(firsts)
         counts = self.places.searchsorted(firsts + np.uint32(1 << _NAME_BITS)) - starts

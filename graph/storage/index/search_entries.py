@@ -162,9 +162,7 @@ class SearchIndex(Index):
         return _balanced(parts, before_long_step)
 
     def trace_test(self, root: Contents) -> Callable[[LiveSegment], bool]:
-        """Return a predicate for the parts with traces of deleted data, which an erasure
-        rewrites.
-        """
+        """Return a test for parts with traces of deleted data, which an erasure must rewrite."""
         return lambda part: part.live is not None
 
     def rewritten(

@@ -176,9 +176,7 @@ class _FulltextSearch:
         self._analyze = reader.index.analyze if analyzer is None else find_analyzer(analyzer)
 
     def _count(self, of: Field, term: str) -> int:
-        """Return a term's document frequency, and call ``before_long_step`` if work has added
-        up.
-        """
+        """Return a term's document frequency. Calls ``before_long_step`` once work adds up."""
         self._lookups += len(self._reader.parts)
         if self._lookups > _BRIEF_LOOKUPS_MAX:
             self._before_long_step()

@@ -1,5 +1,4 @@
-"""A column's heap as blocks: pages of values (``stored_values.py``) and runs of hashes
-(``hashes.py``).
+"""A column's heap as blocks: value pages (``stored_values.py``) and hash runs (``hashes.py``).
 
 A heap only grows, so a checkpoint adds pages for the new values and leaves the others alone. Only a
 small last page is written again. New hashes become a run, which is merged with the runs that are
