@@ -1,6 +1,7 @@
-"""An aggregate over rows that stand for many, and an aggregate in two steps.
+"""Rewrites aggregates for weighted rows, and splits them into a partial and a final phase.
 
-Both follow from the ``AggregateDefinition`` of its function (``functions/aggregates.py``).
+A row with weight n stands for n equal rows. Both rewrites use the function's
+``AggregateDefinition`` (``functions/aggregates.py``).
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ def heeds_duplicates(item: AggregateItem) -> bool:
 
 
 def takes_weights(item: AggregateItem) -> bool:
-    """Whether an aggregate does without a row for each duplicate."""
+    """Whether an aggregate can take one row with a weight in place of several equal rows."""
     has_weight = len(item.arguments) > 1
     return item.distinct or (bool(definition_of(item.function).partials) and not has_weight)
 
@@ -51,13 +52,13 @@ def weighted(item: AggregateItem, weight: Expression) -> AggregateItem:
 
 
 def partial_column(item: AggregateItem, partials: list[AggregateItem]) -> Variable:
-    """Add an aggregate to those of a first step, and return its column."""
+    """Append an aggregate to the ``partials`` of the first phase, and return its column."""
     partials.append(replace(item, name=f"{HIDDEN}partial{len(partials)}"))
     return Variable(partials[-1].name)
 
 
 def decomposed(item: AggregateItem, partials: list[AggregateItem]) -> AggregateItem:
-    """The aggregate that merges partial ones, which are added to ``partials``."""
+    """Split an aggregate in two: append its partial aggregates, and return the final one."""
     definition, given = definition_of(item.function), item.arguments
     if item.function == definition.merge and len(given) == len(definition.partials):
         # Its arguments are partial results already.

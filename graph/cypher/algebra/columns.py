@@ -1,7 +1,7 @@
 """The columns of a plan: which ones each step binds, which it reads, and which its input must give.
 
-``_COLUMNS`` has the names that a kind of step binds, and those that it reads apart from the
-variables of its expressions. Everything else follows from that.
+For each kind of step, ``_COLUMNS`` gives the columns that it binds, and those that it reads outside
+of its expressions. The functions here derive everything else from that table.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ __all__ = [
     "wanted_inside",
 ]
 
-# The steps that find nodes or relationships without following one.
+# The steps that find nodes or relationships by a scan or lookup, rather than by an expansion.
 IndexScan = p.IndexArea | p.IndexIn | p.IndexRange | p.IndexSearch | p.IndexSeek
 _NodeScan = p.AllNodesScan | p.DynamicLabelScan | p.NodeLabelScan
 Scan = IndexScan | _NodeScan | p.AccessUnion | p.DynamicTypeScan | p.IdSeek | p.RelationshipScan
@@ -41,13 +41,13 @@ SCANS: tuple[type, ...] = get_args(Scan)
 # The steps that hand on no column of their input, unless they bind it again.
 PROJECTIONS = (p.Aggregation, p.Distinct, p.Project, p.Union)
 
-_Use = tuple[Iterable[str | None], Iterable[str | None]]  # bound and read
+_Use = tuple[Iterable[str | None], Iterable[str | None]]  # the columns a step binds, and reads
 _Node = TypeVar("_Node", bound=p.Plan)
 _Between = p.BoundRelationship | p.Expand | p.Repeat | p.ShortestPath | p.VariableExpand
 
 
 def _between(step: _Between, known: tuple[bool, bool], *bound: str | None) -> _Use:
-    """The use of a step between two nodes, of which some are ``known`` before it."""
+    """Return the columns that an expansion binds and reads. ``known`` flags its bound ends."""
     new = [*bound]
     read: list[str | None]
     read = [step.variable] if isinstance(step, p.BoundRelationship) else [*step.distinct_from]
@@ -75,7 +75,7 @@ def _scanned(step: Scan) -> _Use:
 def _entry(
     kind: type[_Node], use: Callable[[_Node], _Use]
 ) -> tuple[type, Callable[[p.Plan], _Use]]:
-    """An entry of ``_COLUMNS``, whose function is checked against its kind of step."""
+    """Create an entry of ``_COLUMNS``. The signature lets mypy check ``use`` against ``kind``."""
     return kind, cast(Callable[[p.Plan], _Use], use)
 
 
@@ -122,7 +122,7 @@ _ENTRIES = (
     _entry(p.WritingCall, lambda s: ([v for _, v in s.yields], ())),
 )
 _COLUMNS = dict(_ENTRIES)
-# The fields with the columns that a step makes only for whoever reads them.
+# For each kind of step, the fields that name output columns which it can omit if they are unused.
 _ON_DEMAND: dict[type, tuple[str, ...]] = {
     p.Apply: ("names",),
     p.Expand: ("relationship", "target"),
@@ -151,7 +151,7 @@ def bound_by(step: p.Plan) -> Names:
 
 
 def assigned_by(step: p.Plan) -> Names:
-    """The columns that a step binds to anything but their own values."""
+    """The columns to which a step gives new values, without those that it passes through."""
     if isinstance(step, (p.Aggregation, p.Project)):
         items = step.items if isinstance(step, p.Project) else step.keys
         return bound_by(step) - {name for name, value in items if value == Variable(name)}
@@ -172,7 +172,9 @@ def columns_of(plan: p.Plan) -> Names:
 
 
 def narrowed(step: _Node, needed: Names) -> _Node | None:
-    """The step without the columns that it need not make; None if it then does nothing."""
+    """Remove a step's optional outputs that are not ``needed``. Return None if it becomes
+    useless.
+    """
     if type(step) not in _ON_DEMAND and type(step) is not p.BuildPath:
         return step
     is_path = isinstance(step, p.StepNodes) or (isinstance(step, p.BuildPath) and not step.acyclic)
@@ -262,16 +264,16 @@ def argument_names(plan: p.Plan, names: Iterable[str]) -> Names:
 
 
 def subject_of(value: Expression | None) -> str | None:
-    """The variable, if the value is a property of one, or a part of such a property."""
+    """Return the variable ``n`` of an expression such as ``n.a`` or ``n.a.b``, or else None."""
     if not isinstance(value, Property):
         return None
     return value.subject.name if isinstance(value.subject, Variable) else subject_of(value.subject)
 
 
 def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
-    """A variable, or a property of one, in terms of the input of a step.
+    """Rewrite a variable or property in a step's output as an expression on the step's input.
 
-    None if it cannot be told.
+    Return None if no such expression is known.
     """
     name = value.name if isinstance(value, Variable) else subject_of(value)
     if name is None:
@@ -285,7 +287,10 @@ def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
 
 
 def member_of(whole: Expression | None, key: str) -> Expression | None:
-    """``whole.key`` without making a map, as for ``RETURN n {.at} AS n ORDER BY n.at``."""
+    """Simplify ``whole.key`` so that no map is built: ``n {.at}.at`` becomes ``n.at``.
+
+    This serves ``RETURN n {.at} AS n ORDER BY n.at``. Return None if it is not possible.
+    """
     if whole is not None and (isinstance(whole, Variable) or subject_of(whole)):
         return Property(whole, key)
     if not isinstance(whole, (MapLiteral, MapProjection)) or key == "*":
@@ -295,11 +300,12 @@ def member_of(whole: Expression | None, key: str) -> Expression | None:
         return given[0] if len(given) == 1 else None
     if given and not any(given):
         return member_of(whole.subject, key)
-    # The projection of null is null, whatever its items are.
+    # A map projection of null is null. So the item must be a property of the same subject, which is
+    # null in that case, too.
     own = len(given) == 1 and isinstance(given[0], Property) and given[0].subject == whole.subject
     return given[0] if own else None
 
 
 def extended(plan: p.Plan, items: Mapping[str, Expression]) -> p.Plan:
-    """A plan with some more columns, or with none."""
+    """Add an ``Extend`` step that computes ``items``, unless there are none."""
     return p.Extend(plan, tuple(items.items()), rows=plan.rows) if items else plan

@@ -1,15 +1,15 @@
-"""The one table of effects and randomness, which the planner and all rules ask.
+"""Describes what steps read and write, and whether they are deterministic, for all rewrites.
 
-``NODES`` says of each kind of plan node what it reads; ``ROW_WISE`` ones take each row by itself.
-A function declares whether it is volatile and reads the graph; users' functions are taken to do
-both. Two questions follow from that:
+``NODES`` says what each kind of plan node reads. The ``ROW_WISE`` kinds process each row
+independently. A built-in function declares whether it is volatile and whether it reads the graph. A
+user-defined function is assumed to be both. Two tests restrict rewrites:
 
-* ``is_random``: may two evaluations differ? Then rows must not share one, and no row gets two. It
-  may still be left out for a row that is dropped anyway, or be done in another order.
-* ``has_state``: does the result depend on the evaluations before? Then even that is forbidden.
+* ``is_random``: two evaluations may differ, so each row needs exactly one evaluation of its own. A
+  rewrite may still reorder the evaluations, or skip one for a row that is dropped anyway.
+* ``has_state``: the result depends on earlier evaluations, so none may be reordered or skipped.
 
-What is read and written is a set of marks. A mark is ``(kind, name)``; the name ``None`` stands for
-any. An expression that is not known here reads everything.
+Read sets and write sets consist of *marks*. A mark is a pair such as ``("label", "User")``, in
+which the name None is a wildcard. An unknown kind of expression is assumed to read everything.
 """
 
 from __future__ import annotations
@@ -58,13 +58,16 @@ _ANY_LABEL: Mark = ("label", None)
 _ANY_TYPE: Mark = ("type", None)
 _ANY_NODE: Mark = ("node", None)
 _EVERYTHING: Marks = frozenset((ANY_KEY, _ANY_LABEL, _ANY_TYPE, _ANY_NODE))
-_GONE: Mark = ("gone", None)  # something is deleted, which whoever reads the graph may notice
+_GONE: Mark = ("gone", None)  # a deletion, which may affect any read of the graph
 
 WRITES = (p.Create, p.Update, p.Merge, p.Delete, p.WritingCall)
 
 
-# For some kinds of steps: what they read apart from their expressions and inner plans, where None
-# means what their fields name; and whether what they give for a row depends on that row alone.
+# Each entry has three fields:
+# - what the steps read besides their expressions and inner plans, where None means the labels,
+# types and keys in their own fields;
+# - whether their output for a row depends on that row alone;
+# - the kinds of step.
 _NODES: tuple[tuple[Marks | None, bool, tuple[type[p.Plan], ...]], ...] = (
     (_NOTHING, True, (p.Extend, p.Filter, p.Project, p.Prune, p.Sort, p.Unwind)),
     (_NOTHING, True, (p.AsEntity, p.BoundRelationship, p.BuildPath, p.StepNodes)),
@@ -117,9 +120,9 @@ def is_random(tree: object) -> bool:
 
 
 def is_random_condition(tree: object) -> bool:
-    """Like ``is_random``, for what only accepts or refuses rows. Users' functions are stable there.
+    """Like ``is_random``, but for a predicate, where user-defined functions count as stable.
 
-    Otherwise a search with such a condition would have to try all trails.
+    Otherwise a path search whose condition calls one would have to try all trails.
     """
     return any(_is_volatile(call) and not _is_users(call) for call in _calls(tree))
 
@@ -130,10 +133,10 @@ def is_random_step(node: p.Plan) -> bool:
 
 
 def tells_duplicates_apart(node: p.Plan) -> bool:
-    """Whether a plan node is so random that it needs each of several equal rows.
+    """Whether a plan node may give different results for equal rows, which must then not be merged.
 
-    A user's function that has arguments is taken to depend on them alone. Otherwise a search for
-    its distinct values would have to try all trails.
+    A user-defined function with arguments is assumed to depend only on those. Otherwise a path
+    search for the function's distinct values would have to try all trails.
     """
     own = _without_input(node)
     if isinstance(node, _CONDITIONS):
@@ -146,7 +149,7 @@ def _without_input(node: p.Plan) -> tuple[object, ...]:
 
 
 def has_state(tree: object) -> bool:
-    """Whether the number and the order of a tree's evaluations show in their results."""
+    """Whether a tree calls a stateful function, whose result depends on its earlier calls."""
     return any(function.has_state for function in _functions(tree))
 
 
@@ -156,7 +159,7 @@ def asserts(tree: object) -> bool:
 
 
 def is_row_wise(node: p.Plan) -> bool:
-    """Whether a row that comes again gives the same rows again, and has no other effect."""
+    """Whether a step is pure and handles rows independently, so equal rows give equal output."""
     return type(node) in ROW_WISE and not is_write(node) and not tells_duplicates_apart(node)
 
 
@@ -176,7 +179,7 @@ def _is_users(call: _Call) -> bool:
 
 def _is_volatile(call: _Call) -> bool:
     if not isinstance(call, s.FunctionCall):
-        return True  # procedures do not declare it
+        return True  # procedures do not declare their volatility, so assume the worst
     function = find_function(call.name)
     return not is_known(call.name) if function is None else function.volatile
 
@@ -188,7 +191,7 @@ def reads_structure(tree: object) -> bool:
 
 
 def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) -> Marks:
-    """What a function may look at in the entities that it gets; of a user's own, everything.
+    """Return the read set of a function call. A user-defined function may read everything.
 
     ``plain``: variables that hold no entity.
     """
@@ -215,7 +218,7 @@ def writes(plan: p.Plan) -> bool:
 
 
 def steps(plan: p.Plan) -> Iterator[p.Plan]:
-    """The nodes of a plan; what is inside of writes belongs to them."""
+    """Yield the nodes of a plan, without descending into the inner plans of writing steps."""
     stack = [plan]
     while stack:
         node = stack.pop()
@@ -224,7 +227,7 @@ def steps(plan: p.Plan) -> Iterator[p.Plan]:
 
 
 def meet(done: Marks, touched: Marks) -> bool:
-    """Whether something that was done is among what is touched."""
+    """Whether the write set ``done`` overlaps ``touched``, allowing for wildcards and deletions."""
     if _GONE in done or _GONE in touched:
         return bool(done and touched)
     wide = {(kind, None) for kind, _ in touched}
@@ -232,10 +235,10 @@ def meet(done: Marks, touched: Marks) -> bool:
 
 
 def done_by(write: p.Plan) -> Marks:
-    """What others might notice of a write.
+    """Return the write set of a step: the changes that other steps could observe.
 
-    ``made`` nodes are found by their labels; that two writes make alike ones does no harm, so the
-    mark differs from that of a label that changes.
+    A created node gives a ``made`` mark for each label. That differs from the ``label`` mark for a
+    changed label, because two writes that create nodes with the same label do not conflict.
     """
     if isinstance(write, p.Apply):
         return _NOTHING.union(*map(done_by, filter(is_write, steps(write.inner))))
@@ -267,17 +270,17 @@ def _changed(items: tuple[p.UpdateItem, ...]) -> Marks:
 
 
 def changed_by(write: p.Plan) -> Marks:
-    """The effects of a write that an equal write would overwrite, so not its creations."""
+    """Return the write set of a step without its creations, which no other write overwrites."""
     return frozenset(mark for mark in done_by(write) if mark[0] not in ("made", "linked"))
 
 
 def read_by(node: p.Plan, plain: frozenset[str]) -> Marks:
-    """What a node looks at, and so may notice a change of.
+    """Return the read set of a plan node, which includes the creations that it could observe.
 
     ``plain``: variables that hold no node or relationship, so reading them reads no graph.
     """
     marks = _seen_by(node, plain)
-    # Who looks for nodes or relationships finds those that were made.
+    # A step that reads a label or type would also find newly created entities that have it.
     found = {("made", name or None) for kind, name in marks if kind == "label"}
     found |= {("made", None) for kind, _ in marks if kind == "node"}
     found |= {("linked", name) for kind, name in marks if kind == "type"}
@@ -294,7 +297,7 @@ def _seen_by(node: p.Plan, plain: frozenset[str]) -> Marks:
 
 
 def _named_by(step: p.Plan) -> set[Mark]:
-    """What a scan, a lookup or an expansion looks for."""
+    """Return the labels, types and keys that a scan, lookup or expansion reads."""
     if hasattr(step, "types"):
         return {("type", name) for name in step.types or (None,)}
     is_node = getattr(step, "entity", "node") == "node"
@@ -332,7 +335,7 @@ def _expressions_read(node: p.Plan, plain: frozenset[str]) -> Marks:
 
 
 def _is_plain(part: s.Expression, plain: frozenset[str]) -> bool:
-    """Whether this is a plain variable or a member of one, at any depth, by a constant name."""
+    """Whether an expression is one of the ``plain`` variables, or a part of one like ``x.a[0]``."""
     subject: s.Expression = part
     while isinstance(subject, (s.Property, s.Index)):
         if isinstance(subject, s.Index) and not isinstance(subject.index, s.Literal):

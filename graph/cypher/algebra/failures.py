@@ -1,12 +1,12 @@
-"""The one test of whether an expression can fail.
+"""Decides whether an expression can raise an error. One that cannot is called *total*.
 
-An expression that cannot fail is also deterministic, because no volatile function is declared to
-be total. Nobody can tell when, how often or whether it is evaluated, so a rewrite may move, copy or
-drop it. Whatever is not known here can fail.
+A total expression is also deterministic, because no volatile function is declared to be total. Its
+evaluation cannot be observed, so a rewrite may move, copy or drop it. Any expression that this
+module does not know is assumed to be able to fail.
 
-With ``by_row``, the question is whether some row can cause the failure. A compared constant, as in
-``n.day = date($text)``, then does not count: it fails for all rows or for none. That is enough to
-drop an expression, but not to evaluate it for rows that it was not written for.
+With ``by_row``, only errors that depend on the row count. A compared constant, as in
+``n.day = date($text)``, is ignored, because it fails for all rows or for none. This weaker test
+allows a rewrite to drop an expression, but not to evaluate it for additional rows.
 """
 
 from __future__ import annotations
@@ -127,7 +127,8 @@ class _Totality(NamedTuple):
 
     def _of_iteration(self, value: s.Expression) -> bool:
         match value:
-            case s.PatternCount((pattern,), where):  # a product of patterns gives a notification
+            # Only one pattern qualifies, since a Cartesian product causes a notification.
+            case s.PatternCount((pattern,), where):
                 return self.of_match((pattern,), where)
             case s.PatternComprehension(pattern, where, projection):
                 inside = _Totality(with_patterns(self.types, (pattern,)), self.by_row)

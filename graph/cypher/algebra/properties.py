@@ -1,7 +1,7 @@
-"""What is certain about the rows of a plan: how many come for an input row, their key and order.
+"""Derives guaranteed properties of a plan's rows: cardinality, unique key and order.
 
-In an inner plan, each of these holds for the rows that belong to one outer row. A kind of step that
-no table here names has none of the properties.
+In an inner plan, a property holds for the rows of each outer row separately. A kind of step that is
+not listed here is assumed to have none of the properties.
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ __all__ = [
     "work_of",
 ]
 
-# Columns in which no two rows agree; None if none are known. Without any, there is at most one row.
+# A unique key: a set of columns that identifies each row, or None if no key is known. The empty set
+# means that there is at most one row.
 Key = Names | None
 
 _Step = TypeVar("_Step", bound=p.Step)
@@ -38,7 +39,7 @@ _Step = TypeVar("_Step", bound=p.Step)
 _MAPS = (p.AsEntity, p.Extend, p.Project, p.Prune, p.RollUp)
 _SELECTIONS = (p.BuildPath, p.Degree, p.Filter, p.SemiApply)
 _ONE_FOR_ONE = (*_MAPS, p.CountStore, p.Recall, p.StepNodes)
-# These give their rows in the order of their input, and hold nothing from one row to the next.
+# The streaming steps, which preserve the order of their input and keep no state between rows.
 _STREAMS: tuple[type, ...] = (*_MAPS, *_SELECTIONS, p.Argument, p.Cartesian, p.KeepOrder, p.Unwind)
 _STREAMS += (p.BoundRelationship, p.Expand)
 _STREAMS += (p.IdSeek, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)
@@ -65,7 +66,7 @@ def drops_no_rows(step: p.Plan) -> bool:
 
 
 def key_behind(key: Key, step: p.Plan) -> Key:
-    """The key of a step's rows, given that of its input."""
+    """Return the unique key of a step's output, given the unique ``key`` of its input."""
     if isinstance(step, p.Argument):
         return frozenset()
     if isinstance(step, (p.Aggregation, p.Distinct)):
@@ -117,7 +118,8 @@ def is_single(plan: p.Plan) -> bool:
 
 def keeps_order(step: p.Plan) -> bool:
     """Whether a step gives its rows in the order of the input rows that they come from."""
-    if isinstance(step, p.CountMatches):  # counts by a second node come in the order of ids
+    # Counts that are grouped by another node than the first come in the order of ids.
+    if isinstance(step, p.CountMatches):
         is_by_row = step.apart and {*step.outputs} <= {step.pattern.nodes[0]}
         return is_by_row and all(map(keeps_order, chain_of(step.inner)))
     if isinstance(step, p.Memoize):
@@ -126,10 +128,11 @@ def keeps_order(step: p.Plan) -> bool:
 
 
 def streams_in_order(plan: p.Plan, *, renumbered: bool) -> bool:
-    """Whether an inner plan handles its argument row by row, and so can restart midway.
+    """Whether an inner plan handles its outer rows in order, and so can restart at any of them.
 
-    It restarts after a row for which enough has come. ``renumbered`` says that the rows are then
-    numbered anew, as ``Recall`` needs it.
+    Once an outer row has enough results, the caller restarts the plan at the next row.
+    ``renumbered`` says that the caller then renumbers the remaining rows, which ``Recall``
+    requires.
     """
     for step in chain_of(plan):
         if isinstance(step, (p.CountMatches, p.Memoize)):
@@ -156,7 +159,10 @@ def work_of(plan: p.Plan) -> float:
 
 
 def below_run(plan: p.Plan, *kinds: type[_Step]) -> tuple[p.Plan, list[_Step]]:
-    """The highest step that is of none of some kinds, and those above it, the lowest first."""
+    """Split the consecutive steps of the given kinds off the top of a plan.
+
+    Return the remaining plan, and those steps with the lowest first.
+    """
     run = []
     while isinstance(plan, kinds):
         run.append(plan)

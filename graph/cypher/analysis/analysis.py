@@ -84,10 +84,10 @@ class Access(Enum):
 class Analysed:
     """A statement that has passed semantic analysis, with what was found out about it.
 
-    ``columns``: names of the result columns, in order (none for a statement that returns nothing,
-    and for SHOW without YIELD, whose columns are fixed elsewhere). ``parameters``: names of all
-    parameters used, those of lifted literals included. ``in_transactions``: it commits as it goes.
-    ``remarks``: possible improvements; see ``remarks.py``.
+    ``columns`` are the names of the result columns, in order. There are none for a statement that
+    returns nothing, or for SHOW without YIELD, whose columns are defined elsewhere. ``parameters``
+    names all parameters, including those that replace literals. ``in_transactions`` says that the
+    statement has CALL IN TRANSACTIONS. ``remarks`` are possible improvements (``remarks.py``).
     """
 
     statement: Statement
@@ -97,9 +97,11 @@ class Analysed:
     in_transactions: bool = False
     calls: frozenset[str] = frozenset()  # the procedures that it calls, at any depth
     remarks: tuple[Remark, ...] = ()
-    uses_gds: bool = False  # it calls a procedure of ``gds``, or a function that reads the catalog
-    only_gds_writes: bool = False  # it writes, but only through calls of ``gds``
-    functions: frozenset[str] = frozenset()  # those of libraries, such as ``apoc.text.join``
+    # Whether the statement calls a ``gds`` procedure, or a function that uses the GDS catalog.
+    uses_gds: bool = False
+    only_gds_writes: bool = False  # whether it writes, and does so only through ``gds`` calls
+    # The library functions that the statement calls, such as ``apoc.text.join``.
+    functions: frozenset[str] = frozenset()
 
 
 def analyse(
@@ -413,11 +415,13 @@ class _Analysis(SubqueryAnalysis):
                 clause.position,
             )
         if kinds and inputs[-1] == SUBGRAPH and is_one_of(kinds[0], _MAP):
-            return  # the other arguments may be shifted by one
+            # The first argument may be the subgraph, which shifts the others. So skip their checks.
+            return
         for argument, kind, (_, wanted) in zip(clause.arguments, kinds, inputs, strict=False):
             allowed = _NUMBER_FAMILIES.get(wanted, frozenset({family(wanted)}))
             if wanted == "map" and clause.name.startswith("apoc."):
-                allowed |= {"node", "relationship"}  # they stand for their properties
+                # APOC accepts an entity in place of a map, and uses its properties.
+                allowed |= {"node", "relationship"}
             if wanted != ANY and not is_one_of(kind, allowed):
                 self.mismatch(argument, kind, shown(wanted))
 

@@ -32,7 +32,8 @@ _PROCEDURE_NOT_FOUND: Final = "Neo.ClientError.Procedure.ProcedureNotFound"
 class ProcedureSignature:
     """What is known of a procedure: names and kinds of its inputs and outputs, in order.
 
-    The last ``optional`` inputs may be left out. Those of Memgraph take ``YIELD *`` amid a query.
+    The last ``optional`` inputs may be left out. ``memgraph`` marks Memgraph's procedures, which
+    allow ``YIELD *`` even in the middle of a query.
     """
 
     name: str
@@ -64,7 +65,7 @@ class Base:
         self.parameters: set[str] = set()
         self.remarks: dict[tuple[str, str, int], Remark] = {}
         self.dropped: set[str] = set()  # variables that a WITH has not passed on
-        self.called: set[str] = set()  # procedures
+        self.called: set[str] = set()  # the names of the called procedures
         self.library_functions: set[str] = set()
         self.uses_gds = False
         self._entries_copied = 0
@@ -103,7 +104,7 @@ class Base:
             self.remark("unbounded", "", path.position)
 
     def merged(self, *scopes: Scope) -> Scope:
-        """A new scope with the variables of all, later kinds winning."""
+        """Merge scopes into a new one. If a name occurs twice, the later scope's kind wins."""
         result: Scope = {}
         for scope in scopes:
             self._entries_copied += len(scope)

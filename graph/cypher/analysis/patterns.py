@@ -1,10 +1,11 @@
 """Checks of patterns: which variables they bind, and what each clause allows in them.
 
-MATCH takes a pattern that may join variables of the right kind; CREATE and MERGE take one in which
-every relationship is new and a node is either new, or bound before and then named only.
+A MATCH pattern may reuse bound variables if they have the right kind. In CREATE and MERGE, every
+relationship must be new, and an already bound node must appear without labels or properties.
 
-Inside a quantified path a variable is one node or relationship; outside, it is a list. Hence a name
-belongs to one side only. Predicates inside may refer to everything outside but to the path itself.
+Inside a quantified path, a variable is one node or relationship. Outside, it is a list. So a
+pattern cannot declare the same name both inside and outside. A predicate inside may refer to any
+outer variable except the path itself.
 """
 
 from __future__ import annotations
@@ -361,7 +362,8 @@ class PatternAnalysis(ExpressionAnalysis):
     ) -> None:
         """Check quantified paths and relationships; their variables become lists in ``scope``.
 
-        ``outer``: what earlier clauses have bound; ``scope`` has the single parts already.
+        ``outer`` has the variables of earlier clauses. ``scope`` also has those of this clause's
+        unquantified nodes and relationships.
         """
         repeated: dict[str, int] = {}
         unfinished = {path.variable for path in patterns}
@@ -447,7 +449,7 @@ def names_in(pattern: PathPattern) -> Iterator[tuple[str, int]]:
 
 
 def _connected(patterns: tuple[PathPattern, ...]) -> list[str]:
-    """A name for each group of patterns that share no variable with another one."""
+    """Group the patterns by shared variables, and return a name for each group, for a message."""
     groups: list[set[str]] = []
     nameless = 0
     for path in patterns:

@@ -1,8 +1,8 @@
 """Checks of WITH and RETURN: columns, grouping, and what ORDER BY, WHERE, SKIP and LIMIT may see.
 
-After a projection that neither aggregates nor is DISTINCT, ORDER BY and WHERE see the variables
-from before and the new columns. Otherwise a row of the result stands for many rows from before, so
-only the columns are left, and whole expressions that equal a projected one and so mean its column.
+After a projection without aggregation or DISTINCT, ORDER BY and WHERE see both the input variables
+and the new columns. Otherwise each result row merges many input rows, so they see only the columns.
+They may also repeat a projected expression, which then refers to its column.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class ProjectionAnalysis(PatternAnalysis):
         imported: Scope,
         own: bool = False,
     ) -> Scope:
-        """Check a projection with all that belongs to it and give its columns.
+        """Check a projection with its ORDER BY, WHERE, SKIP and LIMIT, and return its columns.
 
         :param imported: variables of the query around a subquery, which are always in scope.
         :param own: ``*`` means the subquery's own variables.
@@ -89,7 +89,7 @@ class ProjectionAnalysis(PatternAnalysis):
     def _item(self, item: ProjectionItem, scope: Scope, columns: Scope, word: str) -> None:
         """Check one item and add its column; ``self.aggregates`` tells whether it aggregates.
 
-        :param word: of a clause whose columns need names; else empty.
+        :param word: the clause's keyword if its expressions need aliases, and otherwise empty.
         """
         self.aggregation = AggregateContext.ALLOWED
         self.aggregates = False
@@ -185,9 +185,9 @@ class ProjectionAnalysis(PatternAnalysis):
     ) -> None:
         """Check a part of a sort key or filter after DISTINCT or an aggregation.
 
-        :param scope: all that was in scope before, and the columns.
-        :param visible: what is left of that.
-        :param mixed: it has aggregates, so beside them only plain columns are allowed.
+        :param scope: the input variables and the projected columns.
+        :param visible: the variables that are still in scope after the projection.
+        :param mixed: the sort key has an aggregate, so its other parts must be plain columns.
         """
         if expression in projected:
             if mixed and not _is_plain(expression) and not is_aggregate(expression):
@@ -291,7 +291,7 @@ def _names_used(expression: Expression, scope: Scope) -> Iterable[tuple[str, int
 
 
 def _names_within(query: syntax.Query, scope: Scope) -> Iterable[tuple[str, int]]:
-    """Variables of ``scope`` that a subquery refers to, which cannot bind them anew."""
+    """Yield the variables of ``scope`` that a subquery mentions. A subquery cannot shadow them."""
     pending: list[Any] = [query]
     while pending:
         part = pending.pop()
@@ -306,7 +306,7 @@ def _names_within(query: syntax.Query, scope: Scope) -> Iterable[tuple[str, int]
 
 
 def _names_bound(expression: Expression, scope: Scope) -> frozenset[str]:
-    """Variables that this very node binds for what is below it."""
+    """Return the local variables that this expression itself declares for its subexpressions."""
     if isinstance(expression, (syntax.ListComprehension, syntax.Quantifier)):
         return frozenset({expression.variable})
     if isinstance(expression, syntax.Reduce):

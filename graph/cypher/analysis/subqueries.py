@@ -1,9 +1,9 @@
 """Checks of queries inside queries: CALL { }, EXISTS { }, COUNT { }, COLLECT { } and FOREACH.
 
-What a subquery sees of the variables around it depends on its *place*. Expressions see them all,
-and keep seeing them whatever WITH projects; so does CALL see those of its scope clause,
-``CALL (a, b) { }``. Without a scope clause a WITH at the beginning of each part imports, and its
-variables are ordinary ones from there on.
+Which outer variables a subquery sees depends on its ``QueryPosition``. A subquery expression sees
+all of them, and ``CALL (a, b) { }`` sees the listed ones. In both cases, they stay visible whatever
+a WITH projects. In a CALL without that list, a leading WITH in each UNION part imports variables,
+and a later WITH may drop them.
 """
 
 from __future__ import annotations

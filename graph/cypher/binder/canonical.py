@@ -12,8 +12,9 @@
     EXISTS { MATCH (a)-->(b) RETURN b }          EXISTS { (a)-->(b) }
     WHERE any(x IN [(a)-->(b) | b] WHERE x.ok)   WHERE EXISTS { (a)-->(b) WHERE b.ok }
 
-All of these hold in three-valued logic. ``NOT a < b`` is not ``a >= b``, because of NaN. No part
-that can fail is left out, and no operand of AND or OR moves past one, which it might guard.
+All of these hold in three-valued logic. ``NOT a < b`` is not ``a >= b``, because of NaN. A
+subexpression that can raise an error is never removed. No operand of AND or OR moves past such a
+subexpression, since the operand might guard against the error.
 """
 
 from __future__ import annotations

@@ -62,7 +62,7 @@ def may_delete(tree: object, procedures: Procedures) -> bool:
 
 
 def _with_result(clauses: tuple[s.Clause, ...], procedures: Procedures) -> tuple[s.Clause, ...]:
-    """Add the RETURN that a standalone CALL implies. Without YIELD, it has all columns."""
+    """Add the RETURN that a standalone CALL implies. Without YIELD, all columns are returned."""
     if len(clauses) > 1 or not isinstance(call := clauses[0], s.CallProcedure):
         return clauses
     call = replace(call, all_columns=True)
@@ -92,8 +92,8 @@ class _QueryBinder(ExpressionBinder):
     ) -> None:
         super().__init__(variables)
         self._procedures = procedures
-        self._imported = imported or {}  # these stay visible whatever WITH projects
-        self._union_columns = union_columns  # shared with the other branches, if there are any
+        self._imported = imported or {}  # imported variables stay visible after any WITH
+        self._union_columns = union_columns  # shared by all branches of a UNION, or None
         self.scope = dict(self._imported)
 
     def branch(self, clauses: tuple[s.Clause, ...]) -> tuple[tuple[s.Clause, ...], NameScope]:
@@ -181,7 +181,8 @@ class _QueryBinder(ExpressionBinder):
     def _call_procedure(self, call: s.CallProcedure) -> s.CallProcedure:
         procedure = find_procedure(self._procedures, call.name)
         arguments = call.arguments
-        if arguments is None:  # a standalone CALL then takes parameters by name
+        # Without parentheses, each required argument is the parameter of the same name.
+        if arguments is None:
             arguments = tuple(s.Parameter(name) for name, _ in procedure.required)
         arguments = self.within(arguments)
         if procedure.writes:
@@ -253,7 +254,8 @@ class _QueryBinder(ExpressionBinder):
         merges_rows = shape.distinct or any(aggregates(item.expression) for item in shape.items)
         covers_imports = isinstance(clause, s.With) or not names
         if merges_rows and covers_imports and not items and self._imported.keys() - listed:
-            # Imported variables stay visible anyway. As keys, they act like one constant.
+            # Here ``*`` stands only for imported variables, which stay visible anyway. They are the
+            # same in all rows, so one constant can replace them as the grouping key.
             return [s.ProjectionItem(s.Literal(True), f"{HIDDEN}imported", True)]
         return items
 

@@ -19,12 +19,12 @@ from rayft.graph.cypher.syntax.variables import with_children
 
 __all__ = ["ExpressionBinder", "NameScope"]
 
-NameScope = dict[str, str]  # the identity that each visible name stands for
+NameScope = dict[str, str]  # maps each visible name to its variable's unique identity
 
 _Tree = TypeVar("_Tree")
 _Named = TypeVar("_Named", s.NodePattern, s.PathPattern, s.RelationshipPattern)
 _Iteration = s.Lambda | s.ListComprehension | s.Quantifier | s.Reduce
-_STEP_KINDS = (RELATIONSHIP, NODE, PATH, ANY)  # of the variables of a ``Lambda``
+_STEP_KINDS = (RELATIONSHIP, NODE, PATH, ANY)  # the kinds of a ``Lambda``'s variables
 
 
 class ExpressionBinder(ABC):

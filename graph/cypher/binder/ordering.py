@@ -70,7 +70,8 @@ def _structure(nodes: list[object], numbers: Mapping[str, int]) -> _Structure:
         if type(node) is s.Variable:
             number = own.get(node.name, numbers.get(node.name, 0))
         elif type(node) is s.Parameter and node.name.startswith(" "):
-            pass  # a lifted literal is named by its place in the text
+            # Ignore the name of a parameter that replaces a literal: it depends on the text order.
+            pass
         elif isinstance(node, (s.MapLiteral, s.MapProjection)):
             details = repr([key for key, _ in node.items])
         else:

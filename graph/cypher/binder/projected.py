@@ -1,15 +1,15 @@
 """Decides which expressions in the ORDER BY and WHERE of a projection mean one of its columns.
 
-A whole sort key or predicate that is written like an item means that item's column. So does a part
-of one, unless it reads a name that the projection has given a new meaning::
+A whole sort key or predicate that repeats a projection item refers to that item's column. So does a
+subexpression, unless it reads a name that the projection has redefined::
 
     WITH size(l) AS total, tail(l) AS l WHERE size(l) > 0       reads the new l, as in Neo4j
 
-A part that cannot be computed from the new variables still means its column: an aggregate, or an
-expression with a variable that DISTINCT or an aggregation has dropped.
+A subexpression that cannot be computed from the new variables always refers to its column. That
+holds for an aggregate, and for an expression whose variable DISTINCT or an aggregation has dropped.
 
 Versions up to 0.6.0 read the column in all these cases, and their statements must not start to
-fail. So a row for which the new variables cause an error reads the columns::
+fail. So if evaluating with the new variables raises an error, that row falls back to the column::
 
     WITH size(l) AS total, l[0] AS l WHERE size(l) > 0          reads total if l[0] is a number
 """
@@ -70,7 +70,7 @@ class ProjectedColumns:
         return None if identity is None else s.Variable(identity)
 
     def of_part(self, written: s.Expression) -> s.Expression | None:
-        """The bound form of a part of a sort key or predicate, if it may read a column."""
+        """Bind a subexpression that may refer to a projected column. Return None for any other."""
         if not self._has_two_readings(written):
             return self._new_reading(written)
         new = self._bound(written, self._new_reading)
@@ -109,7 +109,7 @@ class ProjectedColumns:
         return None
 
     def _means_column(self, item: s.Expression) -> bool:
-        """Whether a part that is written like an item means its column in all rows."""
+        """Whether a subexpression that repeats a projection item always refers to its column."""
         if aggregates(item):
             return True
         if self._is_hidden(item):

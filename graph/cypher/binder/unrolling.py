@@ -14,7 +14,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["each_length", "repetition", "unrolled"]
 
-# Longer repetitions are not unrolled, since a search finds their end nodes faster.
+# The maximum number of repetitions to unroll. Beyond it, a search finds the end nodes faster.
 _HOPS_MAX = 3
 _ANY_NODE = s.NodePattern(None, (), None)
 
@@ -32,7 +32,7 @@ def repetition(
 
 def unrolled(path: s.PathPattern) -> s.PathPattern:
     """Write out each unnamed part that a path repeats a small, fixed number of times."""
-    # A condition on a named path may prune it while it grows, which needs the repetition.
+    # A predicate on a named path can prune the search, but only if the path is not unrolled.
     if path.variable or path.shortest or path.selector or path.mode:
         return path
     for at, step in reversed([*enumerate(path.relationships)]):

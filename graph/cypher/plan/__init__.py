@@ -4,11 +4,10 @@ The planner makes this tree, the rules of ``rules/`` rewrite it, ``compiler/`` t
 operators, and ``explain.py`` shows it to the client. A node names its input plans, the variables
 that it binds (as columns) and, as syntax trees, the expressions it evaluates.
 
-Every plan ends, at the bottom left, in an ``Argument``: the chunk from outside. For a whole
-statement that is one row without columns; for the
-inner plan of an ``Optional``, ``SemiApply`` or ``RollUp`` it is a chunk of the outer rows with
-their positions in the hidden column ``row``. So correlated subqueries run once for a chunk and
-not once for a row.
+The leftmost leaf of every plan is an ``Argument``, which yields the plan's input rows. For a whole
+statement, the input is one row without columns. For the inner plan of an ``Optional``,
+``SemiApply`` or ``RollUp``, it is a chunk of outer rows, numbered in the hidden column ``row``. So
+a correlated subquery runs once per chunk rather than once per row.
 
 Columns whose names begin with ``@`` (``HIDDEN``) are hidden. A query that has such names of its
 own, in backticks, is refused when it is prepared.

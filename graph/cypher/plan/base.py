@@ -14,11 +14,11 @@ REMAINDER_RESULT = f"{HIDDEN}remainder"
 
 
 class Timing(Enum):
-    """When a step evaluates its predicate. See ``planner/matching/rechecks.py``."""
+    """How a step handles errors of its predicate. See ``planner/matching/rechecks.py``."""
 
-    WRITTEN = "written"  # the step raises the error
-    EARLY = "early"  # the step keeps the row, and a recheck above decides
-    RECHECK = "recheck"  # the step runs only after an early one has kept such a row
+    WRITTEN = "written"  # raise the error at once
+    EARLY = "early"  # keep the row, and let a later RECHECK step raise the error
+    RECHECK = "recheck"  # test again, but only if an EARLY step has suppressed an error
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,13 +39,17 @@ class Remainder:
     """The unmatched part of a pattern. See ``planner/matching/remainders.py``."""
 
     __slots__ = ()
-    # It is not sent with a part of a read. The worker raises the error, and hands the part back.
+    # A remainder is not sent to the workers of a parallel read. A worker that meets an error raises
+    # it, and hands its part of the read back.
     stays_local = True
 
 
 @dataclass(frozen=True, slots=True)
 class FallibleStep(Step):
-    """Base of the steps that ignore an error if the ``remainder`` of their pattern has no match."""
+    """Base of the steps that suppress an error for a row that could not match anyway.
+
+    ``remainder`` is the rest of the pattern. After an error, the step tests whether it has a match.
+    """
 
     remainder: Remainder | None = field(default=None, compare=False, repr=False, kw_only=True)
 

@@ -8,7 +8,7 @@ from typing import Literal
 from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.syntax import Direction, Expression
 
-# The most nodes of a pattern by which its matches are counted: the result is a matrix at most.
+# Counts can be grouped by at most this number of pattern nodes, so that they fit in a matrix.
 OUTPUTS_MAX = 2
 
 
@@ -16,8 +16,9 @@ OUTPUTS_MAX = 2
 class Link:
     """A relationship of a pattern that is counted.
 
-    ``tests`` read the relationship and its ends. ``role`` says whether each such relationship makes
-    a match, or whether there must be some or none between two nodes that other links have found.
+    ``tests`` are predicates on the relationship and its end nodes. With the ``role`` "each", every
+    relationship gives a separate match. "some" and "none" act like EXISTS and NOT EXISTS between
+    two nodes that other links bind.
     """
 
     source: str
@@ -35,7 +36,7 @@ class CountedPattern:
     """A connected pattern. The source of each link but the first is an end of an earlier link."""
 
     links: tuple[Link, ...]
-    labels: tuple[tuple[str, str], ...] = ()  # each a node, and a label that it must have
+    labels: tuple[tuple[str, str], ...] = ()  # pairs of a node variable and a required label
     unequal: tuple[tuple[str, str], ...] = ()  # nodes that must differ
 
     @property
@@ -48,8 +49,8 @@ class CountedPattern:
 class NodePlan:
     """Describes a plan that filters or weights the candidates of ``node``.
 
-    The node counts as often as the plan gives rows for it, each by its ``weight`` if it has one.
-    ``row`` is the column that numbers the candidates.
+    A candidate's weight is the number of rows that the plan gives for it, or the sum of their
+    column ``weight`` if there is one. ``row`` is the column that numbers the candidates.
     """
 
     node: str
@@ -59,10 +60,10 @@ class NodePlan:
 
 @dataclass(frozen=True, slots=True)
 class Measure:
-    """The column ``name``: ``count``, ``sum``, ``min`` or ``max`` of a value of ``subject``.
+    """An aggregate (``count``, ``sum``, ``min`` or ``max``) over the matches merged into one row.
 
-    That is a node, or a relationship, whose value may also read its ends. The measure is taken over
-    the matches that a row stands for. A sum of no values is null.
+    ``name`` is the output column. ``value`` reads the node or relationship ``subject``, and may
+    also read that relationship's end nodes. A sum of no values is null.
     """
 
     name: str
@@ -73,10 +74,10 @@ class Measure:
 
 @dataclass(frozen=True, slots=True)
 class CountMatches(Step):
-    """The rows of ``inner``, of which those that are equal may be one row with a larger weight.
+    """Counts a pattern's matches. Equal result rows may be merged into one row with a weight.
 
-    ``inner`` lists the matches of ``pattern`` for the input rows. It runs only where counting them
-    is not possible or does not pay.
+    ``inner`` is the fallback plan, which lists the matches of ``pattern`` for the input rows. It
+    runs only if counting is impossible or would be slower.
 
     Attributes:
         parts: for each of ``tested``, its plan.

@@ -10,7 +10,11 @@ from rayft.graph.cypher.syntax import Expression
 
 @dataclass(frozen=True, slots=True)
 class Optional(Step):
-    """Rows of ``inner``; an input row without any gets nulls for ``nulls`` (name, kind value)."""
+    """A left outer join with ``inner``.
+
+    An input row without a match gets null in the columns ``nulls``, each a name and a ``Kind``
+    value.
+    """
 
     inner: Plan
     row: str
@@ -19,7 +23,7 @@ class Optional(Step):
 
 @dataclass(frozen=True, slots=True)
 class SemiApply(Step):
-    """Input rows for which ``inner`` has (``negated``: has not) a row."""
+    """A semi-join: keeps the input rows for which ``inner`` has a row, or none if ``negated``."""
 
     inner: Plan
     row: str
@@ -29,10 +33,10 @@ class SemiApply(Step):
 
 @dataclass(frozen=True, slots=True)
 class RollUp(Step):
-    """Adds column ``name``: of the rows of ``inner``, whether any, how many, or a list.
+    """Adds the column ``name``, which summarizes the rows of ``inner`` for each input row.
 
-    ``mode``: ``exists``, ``count`` or ``collect``. ``value``: the column that is collected, or the
-    one that says how many rows each row counts for.
+    ``mode`` is ``exists``, ``count`` or ``collect``. ``value`` is the column to collect, or for
+    ``count`` an optional column with each row's weight.
     """
 
     inner: Plan
@@ -44,7 +48,9 @@ class RollUp(Step):
 
 @dataclass(frozen=True, slots=True)
 class Memoize(Step):
-    """Each input row with the columns ``names`` of the rows that ``inner`` gives for its ``keys``.
+    """Joins each input row with the results of ``inner``, which are cached by the columns ``keys``.
+
+    ``names`` are the columns that ``inner`` adds.
 
     ``equal`` holds an expression on the input row and one on the inner row, which a filter above
     tests for equality. So unequal pairs may be skipped.

@@ -1,4 +1,4 @@
-"""The plan nodes of a read that runs in parts (``rules/division.py``)."""
+"""The plan nodes for the parallel execution of a read (``rules/division.py``)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from rayft.graph.cypher.plan.base import Step
 
 @dataclass(frozen=True, slots=True)
 class Gather(Step):
-    """The rows of several runs of ``input``, each for a range of the ids that it begins with.
+    """Runs ``input`` once for each range of ids (a *part*), and combines the rows of all parts.
 
     Attributes:
         entity, label: the ids are those of each ``node`` or ``relationship`` with this label or
@@ -27,6 +27,9 @@ class Gather(Step):
 
 @dataclass(frozen=True, slots=True)
 class InPart(Step):
-    """The rows whose node ``variable`` is in the part at hand. A scan needs no such step."""
+    """Keeps the rows whose node ``variable`` is in the current id range of a parallel read.
+
+    A scan restricts itself to that range, and does not need this step.
+    """
 
     variable: str

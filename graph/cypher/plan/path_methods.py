@@ -1,4 +1,4 @@
-"""The plan nodes that answer for the paths of a ``VariableExpand`` without listing all of them."""
+"""The plan nodes that compute results over variable-length paths without listing every path."""
 
 from __future__ import annotations
 
@@ -34,13 +34,15 @@ PATH_LENGTH = PathFold("+", Literal(1), (Literal(0),))
 
 
 class Wanted(Enum):
-    """What a statement needs of the values that a fold has for many paths."""
+    """How a statement aggregates the values of a ``PathFold``, such as the cost, over many
+    paths.
+    """
 
-    EACH = "each"  # paths with different values stay apart
+    EACH = "each"  # no aggregation: paths with different values stay in separate rows
     LEAST = "min"
     GREATEST = "max"
     TOTAL = "sum"
-    MEAN = "avg"  # the total, of paths none of which has the value null
+    MEAN = "avg"  # computed like TOTAL, but no path may have the value null
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,10 +60,11 @@ class PathMeasure:
 
 @dataclass(frozen=True, slots=True)
 class PathMethod(Step):
-    """Base of the nodes that replace an expansion, and run it if their method does not apply.
+    """Base of the nodes that replace a ``VariableExpand`` by a faster algorithm.
 
-    ``listing`` is that expansion, on an ``Argument``. A path matches only if the plan ``ends`` has
-    a row for its target. The column ``row`` numbers the argument of ``ends``.
+    ``listing`` is the original expansion, on an ``Argument``. It runs if the algorithm does not
+    apply. A path matches only if the plan ``ends`` gives a row for the path's target. The column
+    ``row`` numbers the input rows of ``ends``.
     """
 
     listing: Plan
@@ -76,10 +79,11 @@ class PathMethod(Step):
 
 @dataclass(frozen=True, slots=True)
 class PathSummary(PathMethod):
-    """Gives rows that each stand for a set of paths, and have null as their relationships.
+    """Aggregates paths: each output row stands for a set of paths, and its relationships are null.
 
-    A path that was listed has its relationships, the count 1, and its length. Its other columns
-    from here are null, so that later steps compute those values as the statement has written them.
+    If the node falls back to listing paths, each row has its relationships, the count 1, and its
+    length. The other added columns are then null, and later steps compute those values from the
+    statement's original expressions.
 
     Attributes:
         kept: the columns that later steps read, of the input and the target. The paths of one row
@@ -107,15 +111,15 @@ class PathSummary(PathMethod):
 
 @dataclass(frozen=True, slots=True)
 class BestPaths(PathMethod):
-    """Gives at least the first ``count`` paths in the order of a sum, for a ``Top`` above.
+    """Finds at least the ``count`` best paths by the sum ``fold``, for ORDER BY with LIMIT.
 
-    Only the paths for which the plan ``accepts`` has a row are counted. With ``ties``, the paths
-    that are as good as the last one come, too. ``second`` is a sum that orders paths of equal
+    Only the paths for which the plan ``accepts`` gives a row are counted. With ``ties``, the result
+    includes all paths that tie with the last one. ``second`` is a sum that orders paths of equal
     length, ascending.
 
-    ``partner`` is a node from which a later expansion of the same kind leads to the target, with
-    the least length of that path. Pairs of paths are then ranked by their total length, and the
-    first path of each best pair is given.
+    ``partner`` is set if a later expansion of the same kind leads to the same target. It holds that
+    expansion's source node and minimum length. Pairs of paths are then ranked by their total
+    length, and this node outputs the first path of each of the best pairs.
     """
 
     accepts: Plan | None
@@ -129,10 +133,11 @@ class BestPaths(PathMethod):
 
 @dataclass(frozen=True, slots=True)
 class OnCycle(Step):
-    """Drops the rows whose two nodes, which may be the same, lie on no directed closed walk.
+    """Drops a row unless a directed closed walk passes through both ``source`` and ``target``.
 
-    Where components do not pay or do not fit, the expansion ``search`` decides. If that is None,
-    the rows stay, and the expansion above decides. Walks longer than ``maximum`` need not count.
+    The two nodes may be the same. The test uses strongly connected components. If these cost too
+    much time or memory, it runs the expansion ``search`` instead. If ``search`` is None, it keeps
+    the rows for the expansion above to test. Walks longer than ``maximum`` may be ignored.
     """
 
     source: str

@@ -10,12 +10,14 @@ from rayft.graph.cypher.syntax import Direction, Expression, PathMode
 
 @dataclass(frozen=True, slots=True)
 class Repeat(FallibleStep):
-    """From ``source`` over ``minimum`` to ``maximum`` repetitions of ``inner`` to ``target``.
+    """Matches a quantified path by running ``inner`` ``minimum`` to ``maximum`` times.
 
-    ``inner`` plans one repetition: it finds ``begin`` bound, and binds ``end`` and the
-    relationships ``steps``. ``lists``: variables of the inner plan that become lists outside.
-    ``relationships``: a column for all relationships walked. ``reverse``: the pattern is walked
-    from its right end, where ``begin`` is then. ``reach``: one path to each node is enough.
+    The whole path leads from ``source`` to ``target``. ``inner`` matches one repetition: it starts
+    at ``begin``, and binds ``end`` and the relationships ``steps``. Its variables ``lists`` become
+    lists outside. The column ``relationships`` gets all relationships of the path.
+
+    With ``reverse``, the pattern is walked from right to left, so ``begin`` is its right end. With
+    ``reach``, one path to each node is enough.
     """
 
     inner: Plan
@@ -49,7 +51,8 @@ class StepNodes(Step):
 class Transition:
     """A move between two states of an automaton over a relationship, which passes ``test``.
 
-    Without a ``direction`` it stays at its node, which ``test`` knows as the end of the step.
+    If ``direction`` is None, no relationship is followed, and ``test`` reads the current node as
+    the column ``STEP``.
     """
 
     source: int
@@ -63,11 +66,13 @@ class Transition:
 class SelectPaths(Step):
     """For each row the ``count`` shortest paths that ``inner`` finds between its two nodes.
 
-    ``groups``: all paths that have one of the ``count`` smallest lengths. ``path``: the column of
-    the inner plan that holds them; ``names``: the columns that it adds. ``parts``: for each part of
-    the path that is repeated, the relationships of a repetition, and the least of all the others.
-    ``quick``: a plan that may find what is wanted at once, with the same columns; ``inner`` runs
-    for the other rows. ``automaton`` accepts at least the paths between the columns ``ends``.
+    - With ``groups``, it selects all paths that have one of the ``count`` smallest lengths.
+    - ``inner`` adds the columns ``names``, and its column ``path`` holds the path.
+    - ``parts`` has two numbers for each repeated part of the pattern: the relationships in one
+      repetition, and the minimum length of the rest of the path.
+    - ``quick`` is a faster plan with the same columns, which is tried first. ``inner`` runs for the
+      rows for which it finds nothing.
+    - ``automaton`` accepts a superset of the matching paths between the columns ``ends``.
     """
 
     inner: Plan

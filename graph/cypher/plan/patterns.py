@@ -10,7 +10,7 @@ from rayft.graph.cypher.syntax import Direction, DynamicLabels, Expression, Path
 
 @dataclass(frozen=True, slots=True)
 class BoundRelationship(Step):
-    """A relationship that is bound already, as a pattern: binds or checks its ends.
+    """Matches an already bound relationship against a pattern, and binds or checks its ends.
 
     ``source_bound`` and ``target_bound`` say which ends are bound before. With ``many`` the
     variable holds a list of relationships that must form a chain.
@@ -52,7 +52,8 @@ class Expand(FallibleStep):
 class Degree(Step):
     """Adds the column ``name``: how many relationships ``source`` has.
 
-    Rows without any stay only with ``every``. Each row stands for as many as an ``Expand`` gives.
+    Rows with degree 0 are dropped, unless ``every`` is set. The degree is the number of rows that
+    an ``Expand`` would give.
     """
 
     source: str
@@ -64,7 +65,9 @@ class Degree(Step):
 
 @dataclass(frozen=True, slots=True)
 class Hop:
-    """One relationship of a chain; ``others``: places of earlier ones that it must differ from."""
+    """One relationship of a chain. It must differ from the earlier hops at the indexes
+    ``others``.
+    """
 
     types: tuple[str, ...]
     direction: Direction
@@ -73,7 +76,7 @@ class Hop:
 
 @dataclass(frozen=True, slots=True)
 class ExpandEnds(Step):
-    """From ``source`` over a chain of relationships to ``target``, each node once for a row."""
+    """Follows a chain of relationships from ``source``, and gives each row's distinct end nodes."""
 
     source: str
     target: str
@@ -84,18 +87,21 @@ class ExpandEnds(Step):
 class VariableExpand(FallibleStep):
     """From ``source`` over ``minimum`` to ``maximum`` relationships to ``target``.
 
-    With ``reverse``, the pattern is walked from its right end, and the list of relationships is
-    reversed. Each step must satisfy ``test`` (see ``searches``), and each ``EDGE`` with the
-    ``PREVIOUS`` one must satisfy ``pair_test``. With ``reach``, only the set of reached nodes
-    matters (a DISTINCT above), so one trail to each is enough. With ``pooled``, the input row from
-    which a node is reached does not matter either. ``length`` is a column for the number of
-    relationships, of which only the minimum per row and node matters. ``longest`` is an upper bound
-    on the length from a filter above, and whether that bound is inclusive. With ``any_order``, the
-    nearest nodes need not come first.
+    - With ``reverse``, the pattern is walked from its right end, and the list of relationships is
+      reversed.
+    - Each step must satisfy ``test`` (see ``searches.py``). Consecutive relationships, ``PREVIOUS``
+      and ``EDGE``, must satisfy ``pair_test``.
+    - With ``reach``, only the set of reached nodes matters, as under a DISTINCT. So one trail to
+      each node is enough.
+    - With ``pooled``, it also does not matter from which input row a node is reached.
+    - ``length`` is a column for the number of relationships. Only its minimum for each input row
+      and node matters.
+    - ``longest`` is an upper bound on the length from a later filter, and whether it is inclusive.
+    - With ``any_order``, the nearest nodes need not come first.
 
-    Two fields repeat what filters above require, so that a listing can leave out other paths.
-    ``end_test`` reads the target as ``STEP``. ``cost_limit`` has the term of a sum over ``EDGE``,
-    its initial value, and its upper bound.
+    Two fields copy conditions from later filters, so that the expansion can skip paths.
+    ``end_test`` is a predicate on the target, which it reads as ``STEP``. ``cost_limit`` bounds a
+    sum over the path: it holds the term for each ``EDGE``, the initial value, and the upper bound.
     """
 
     source: str
@@ -121,7 +127,7 @@ class VariableExpand(FallibleStep):
 
     @property
     def is_short(self) -> bool:
-        """Whether its paths are listed or counted faster than their subgraph is read."""
+        """Whether listing or counting the paths is faster than loading the subgraph they span."""
         return self.maximum is not None and self.maximum <= 3
 
     @property

@@ -23,21 +23,21 @@ class Extend(Step):
 
 @dataclass(frozen=True, slots=True)
 class Project(Step):
-    """Replaces the input's columns by ``items``, and keeps only the run's hidden ones."""
+    """Replaces the input's columns by ``items``. Hidden columns that number outer rows are kept."""
 
     items: tuple[tuple[str, Expression], ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Prune(Step):
-    """Only those of the input's columns that are among ``names`` (and hidden ones of the run)."""
+    """Keeps only the columns ``names``, and the hidden columns that number outer rows."""
 
     names: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class Recall(Step):
-    """Adds columns of the argument again, which a projection of an inner query has dropped."""
+    """Restores columns of the outer row that a projection in a subquery has dropped."""
 
     names: tuple[str, ...]
 
@@ -60,7 +60,7 @@ class Aggregation(Step):
 
 @dataclass(frozen=True, slots=True)
 class Distinct(Step):
-    """Rows that differ in ``names``, and only these columns."""
+    """Keeps only the columns ``names``, and removes duplicate rows."""
 
     names: tuple[str, ...]
 
@@ -87,7 +87,7 @@ class Top(Step):
 
 @dataclass(frozen=True, slots=True)
 class Limit(Step):
-    """SKIP and LIMIT. ``exhaust``: something below writes and must run to its end."""
+    """SKIP and LIMIT. With ``exhaust``, the input has writes, and so must be read to its end."""
 
     limit: Expression | None
     skip: Expression | None
@@ -96,7 +96,9 @@ class Limit(Step):
 
 @dataclass(frozen=True, slots=True)
 class Unwind(FallibleStep):
-    """One row for each element of a list. ``needed``: columns that are kept; ``None``: all."""
+    """Gives a row for each element of a list, with the columns ``needed``, or all if that is
+    None.
+    """
 
     source: Expression
     variable: str

@@ -26,16 +26,17 @@ class NodeLabelScan(Step):
     equal: tuple[str, Expression] | None = None
 
 
-# Through an index come nodes with a label or relationships of a type: ``entity`` says which, and
-# ``label`` is the name of it.
+# An index finds either nodes or relationships, as ``entity`` says in the steps below. Their
+# ``label`` is the node label or the relationship type.
 
 
 @dataclass(frozen=True, slots=True)
 class AccessUnion(FallibleStep):
     """The distinct entities that any of ``parts`` finds, for each input row.
 
-    The parts have the rows of ``input`` as their argument, numbered in the column ``row``.
-    If an early union fails for a row, that row gets all entities with ``fallback_label``.
+    Each part runs on the rows of ``input``, which are numbered in the column ``row``. With
+    ``Timing.EARLY``, a row for which a lookup raises an error gets all entities with
+    ``fallback_label`` instead, and a later step rechecks the predicate.
     """
 
     variable: str
@@ -48,9 +49,10 @@ class AccessUnion(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class DynamicLabelScan(FallibleStep):
-    """Nodes with all labels (without ``every``: one) that the value of ``names`` gives.
+    """Scans the nodes that have all (``every``) or any of the labels that ``names`` evaluates to.
 
-    ``values``: what properties must equal, so that an index can be used; they are not checked.
+    ``values`` are property equalities that let the scan use an index. The scan does not enforce
+    them.
     """
 
     variable: str
@@ -61,7 +63,9 @@ class DynamicLabelScan(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class DynamicTypeScan(FallibleStep):
-    """At least the relationships that pass ``:$all(names)``, or ``:$any`` without ``every``."""
+    """Scans a superset of the relationships for ``:$all(names)`` (``every``) or
+    ``:$any(names)``.
+    """
 
     variable: str
     names: Expression
@@ -101,7 +105,7 @@ class IndexIn(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class KeyRange:
-    """A part of an index, as ``IndexRange`` gives it; it is empty unless ``guard`` holds."""
+    """A range of an index, with fields as in ``IndexRange``. It is empty unless ``guard`` holds."""
 
     equal: tuple[Expression, ...] = ()
     low: Expression | None = None
@@ -166,7 +170,7 @@ class IndexRange(FallibleStep):
 
     @property
     def given(self) -> tuple[Expression, ...]:
-        """The expressions whose values complete ``shape``."""
+        """The expressions for the keys, bounds and guards, in the order that ``shape`` expects."""
         return tuple(value for part in (self.range, *self.branches) for value in part.given)
 
     @property
@@ -201,8 +205,8 @@ class IndexSearch(FallibleStep):
 class IndexArea(FallibleStep):
     """Finds the entities whose point ``key`` may lie in an area. A filter above decides.
 
-    ``shape``: ``distance``, and ``values`` are the centre and how far the point may be from it; or
-    ``box``, and they are its corners.
+    If ``shape`` is ``distance``, ``values`` are the centre and the radius. If it is ``box``, they
+    are the corners.
     """
 
     variable: str
@@ -245,11 +249,11 @@ class RelationshipScan(Step):
 
 @dataclass(frozen=True, slots=True)
 class CountStore(Step):
-    """One row: a count that the store keeps.
+    """Gives one row with a count that the store maintains, without a scan.
 
-    ``what``: ``node``; ``property`` (nodes that have the key ``label``); ``relationship``; or
-    ``end``, where each relationship counts for both of its ends, and a loop once. ``types``: of the
-    relationships; none: all.
+    ``what`` says what is counted: ``node``, ``property`` (the nodes that have the key ``label``),
+    ``relationship``, or ``end`` (each relationship twice, but a self-loop once). ``types``
+    restricts the relationships, unless it is empty.
     """
 
     name: str

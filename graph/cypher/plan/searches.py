@@ -8,9 +8,9 @@ from typing import Final
 from rayft.graph.cypher.plan.base import FallibleStep
 from rayft.graph.cypher.syntax import Direction, Expression
 
-# The columns in which a step stands while its test or weight is evaluated: the relationship, the
-# node at its end (as the pattern is read, left to right), path and weight up to there, and the node
-# at its beginning. A lambda names them in this order.
+# The columns that a test or weight of one path step can read. A lambda's variables map to them in
+# this order: the relationship, the node to its right in the pattern, the path so far, and the
+# weight so far. FROM is the node to its left.
 EDGE: Final = "@edge"
 STEP: Final = "@step"
 WALKED: Final = "@walked"
@@ -24,11 +24,13 @@ STEP_COLUMNS: Final = (EDGE, STEP, WALKED, WEIGHT, FROM, PREVIOUS)
 class ShortestPath(FallibleStep):
     """Paths between two nodes that are shortest or, if there is a ``weight``, lightest.
 
-    ``bound``: which ends are bound before, at least one. ``every``: all that are equally good and
-    not only one of them. ``test`` and ``weight`` are about a step and may use ``STEP_COLUMNS``.
-    ``total``: the variable that takes the weight of the path. ``count``: the number of paths, or of
-    their lengths if ``every``, that a selector asks for; a way round is then a path too.
-    ``longest`` is as in ``VariableExpand``, and ``heaviest`` is such a bound on ``total``.
+    - ``bound`` says which of the two ends are already bound. At least one is.
+    - With ``every``, all equally good paths are returned, rather than one.
+    - ``test`` and ``weight`` apply to each step, and may read ``STEP_COLUMNS``.
+    - ``total`` is the variable for the path's weight, and ``heaviest`` is an upper bound on it.
+    - ``count`` is the number of paths (with ``every``, of lengths) that a selector asks for. With a
+      selector, a cycle also counts as a path.
+    - ``longest`` is as in ``VariableExpand``.
     """
 
     source: str

@@ -10,9 +10,10 @@ from rayft.graph.cypher.syntax import Expression
 
 @dataclass(frozen=True, slots=True)
 class Guard:
-    """The condition under which outer rows of a writing subquery may run together.
+    """A run-time check that allows a writing subquery to process its outer rows in one batch.
 
-    The map ``value`` must have none of ``keys``, or for a key with an expression, that same value.
+    The map ``value`` must not contain any of ``keys``. A key that is paired with an expression may
+    occur if its value equals that expression.
     """
 
     value: Expression
@@ -21,14 +22,16 @@ class Guard:
 
 @dataclass(frozen=True, slots=True)
 class Apply(Step):
-    """Each input row with each row that ``inner`` gives for it.
+    """A dependent join: combines each input row with each row that ``inner`` gives for it.
 
-    ``imports``: the columns that ``inner`` sees; ``names`` (name, kind value): those that it adds.
-    ``unit``: it adds no rows and none are lost. ``optional``: an input row for which there is
-    nothing comes out once, with nulls. ``writes``: all input is read before ``inner`` begins, and
-    all of ``inner`` has run before a row comes out. ``each_row``: outer rows run one after another,
-    since one could notice what ``inner`` wrote for another (``rules/row_order.py``); so they do
-    where a guard does not hold. ``plain``: the imports that are taken to hold no entity.
+    - ``inner`` sees the columns ``imports``, and adds ``names`` (each with its ``Kind`` value).
+    - With ``unit``, ``inner`` returns nothing, and each input row is passed on once.
+    - With ``optional``, an input row without a result is passed on once, with nulls.
+    - With ``writes``, all input is read before ``inner`` begins, and ``inner`` finishes before any
+      row is passed on.
+    - With ``each_row``, or if one of ``guards`` fails, the input rows run one at a time, because
+      one could see the writes for another (``rules/row_order.py``).
+    - ``plain`` are the imports that are assumed to hold no node or relationship.
     """
 
     inner: Plan

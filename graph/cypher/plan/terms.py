@@ -1,13 +1,15 @@
-"""A pattern with conditions of difference, as a signed sum of patterns without any.
+"""Expresses the count of a pattern with inequalities as a signed sum of counts without any.
 
-A product of matrices counts walks, in which nodes and relationships may repeat. The matches in
-which two things differ are all, less those in which they are the same (inclusion and exclusion)::
+A product of adjacency matrices counts walks, in which nodes and relationships may repeat. To count
+the matches in which two elements differ, count all matches, and subtract those in which the two are
+the same (inclusion-exclusion)::
 
     (a)-[r]->(b)<-[s]-(c)              =  (a)-->(b)<--(c)  -  (a)-->(b), where c is a
     (a)-->(b)-->(c), NOT (a)-->(c)     =  (a)-->(b)-->(c)  -  (a)-->(b)-->(c)<--(a)
 
-Each such pattern is a *term*. Two links are the same relationship if their ends are the same, in
-one order or in the other; for a loop both hold, so it is subtracted once again.
+Each pattern in the sum is a *term*. Two links can be the same relationship if their ends coincide,
+either in the same order or crosswise. A self-loop fits both cases, so a third term corrects the
+double count.
 """
 
 from __future__ import annotations
@@ -22,13 +24,13 @@ from rayft.graph.cypher.syntax import Direction
 
 __all__ = ["Term", "common_types", "terms_of"]
 
-# The limit on terms, since each takes a pass over its relationships. A chain of six relationships
-# of one type exceeds it.
+# The maximum number of terms, since each term needs a pass over its relationships. A chain of six
+# relationships of one type exceeds the limit.
 _TERMS_MAX = 128
 
 
 class Term(NamedTuple):
-    """A pattern in which some nodes and links are one, by their places in the pattern.
+    """One term of the inclusion-exclusion sum: the pattern with some nodes and links merged.
 
     ``nodes`` and ``links`` map each position to the first one that it is merged with. ``present``
     holds the links with the role "none" that this term includes; the others are left out.
@@ -94,7 +96,7 @@ def _same_node(one: int, other: int, term: Term) -> _Signed:
 def _present(
     links: Sequence[Link], ends: Sequence[tuple[int, int]], number: int, term: Term
 ) -> _Signed:
-    """The term with a link that must not be there; the same term if another link implies that."""
+    """Yield the term with the forbidden link ``number`` added, unless another link implies it."""
 
     def ways(number: int) -> set[tuple[int, ...]]:
         way, direction = tuple(term.nodes[end] for end in ends[number]), links[number].direction

@@ -28,7 +28,9 @@ _Node = TypeVar("_Node", bound=Plan)
 
 
 def walk(plan: Plan) -> list[Plan]:
-    """All nodes of a plan, parents first; a node's place here is its operator's number."""
+    """Return all nodes of a plan in preorder. A node's index in this list is its operator
+    number.
+    """
     found: list[Plan] = []
     stack = [plan]
     while stack:
@@ -48,7 +50,7 @@ def split_chain(plan: Plan) -> tuple[Plan, list[Step]]:
 
 
 def steps_of(plan: Plan) -> list[Step]:
-    """The steps of ``split_chain``."""
+    """Return the chain of steps above a plan's leaf, beginning with the lowest."""
     return split_chain(plan)[1]
 
 

@@ -32,7 +32,7 @@ class CreateRelationship:
 
 @dataclass(frozen=True, slots=True)
 class Create(Step):
-    """New nodes first, then relationships between them or bound ones."""
+    """Creates ``nodes``, and then ``relationships``, whose ends may be new or already bound."""
 
     nodes: tuple[CreateNode, ...]
     relationships: tuple[CreateRelationship, ...]
@@ -58,7 +58,7 @@ class UpdateItem:
 
 @dataclass(frozen=True, slots=True)
 class Update(Step):
-    """SET and REMOVE: as if row after row ran through all items."""
+    """SET and REMOVE. The effect is that of applying all items to one row before the next row."""
 
     items: tuple[UpdateItem, ...]
 

@@ -63,7 +63,8 @@ Patterns = tuple[s.PathPattern, ...]
 # Describes an expansion for estimates: the label of its source nodes, its relationship types, and
 # its direction.
 Way = tuple[str | None, tuple[str, ...], str]
-# A value with no node or relationship anywhere in it. The planner needs no finer kinds of these.
+# Marks a value that contains no node or relationship. The planner does not distinguish among such
+# values, so ``Kind.STRING`` represents them all.
 PLAIN = Kind.STRING
 
 _Tree = TypeVar("_Tree")
@@ -85,7 +86,7 @@ _TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSH
 class IndexUse:
     """An index that the planner may use.
 
-    ``kind``: ``range``, ``text`` or ``point``; ``size``: entries; ``distinct``: different keys.
+    ``kind`` is ``range``, ``text`` or ``point``. ``size`` counts entries, and ``distinct`` keys.
     """
 
     keys: tuple[str, ...]
@@ -112,7 +113,7 @@ class Statistics:
     relationships: float
     label_count: Callable[[str], int]
     type_count: Callable[[str], int]
-    # See ``planner.samples``.
+    # Sampled average degrees and label frequencies: the methods of ``Sample`` in ``samples.py``.
     degree: Callable[[str | None, tuple[str, ...], str], float]
     degree_behind: Callable[[Way, Way], float]
     share: Callable[[str | None, tuple[str, ...], str, str], float]
@@ -127,7 +128,7 @@ class Statistics:
     observed: Mapping[s.Expression, float] = field(default_factory=dict)
     # The ``limited_sort_keys`` of the query that is being planned.
     sort_keys: Container[s.Property] = ()
-    # Some relationships have deleted ends, so a scan of nodes does not lead to them.
+    # Whether some relationships have deleted end nodes, so that a scan of nodes would miss them.
     dangling: bool = False
 
     def relationships_of(self, types: tuple[str, ...]) -> float:
@@ -175,7 +176,8 @@ class PlannerContext:
     in_semi_join: bool = False
     # The expansion by which an earlier clause has reached each node, for estimates.
     reached: dict[str, Way] = field(default_factory=dict)
-    # The nodes whose distinct values are all that is read of their pattern, for estimates.
+    # The node variables that are the only output of their pattern, and whose duplicates are
+    # ignored, as in ``RETURN DISTINCT b``. This is only used for estimates.
     distinct_ends: set[str] = field(default_factory=set)
     # Whether an earlier clause may have deleted the entity in a variable.
     has_deleted: bool = False
@@ -324,7 +326,7 @@ class PlannerContext:
 
 
 def _without_patterns(node: s.Reduce, pair: s.Variable) -> s.Reduce:
-    """Rewrite a ``reduce`` so that the patterns of its body are computed in its list.
+    """Move the patterns in a ``reduce`` body into its list, which precomputes them per element.
 
     Args:
         pair: a fresh variable for an element together with the values of its patterns.

@@ -1,4 +1,4 @@
-"""Decides by estimates whether to plan a counted repetition once for each of its lengths."""
+"""Decides whether to count the paths of a pattern like ``-[*1..3]->`` separately per length."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from rayft.graph.cypher.plan.walk import steps_of
 
 __all__ = ["has_many_paths"]
 
-# With fewer paths from each node, as in a tree, listing them is as fast as counting them.
+# Below this number of paths per node, as in a tree, listing them is as fast as counting them.
 _PATHS_MIN = 16
-# Fewer matches in total do not pay for the fixed cost of counting each length.
+# Below this total number of matches, the fixed cost of counting each length does not pay.
 _ROWS_MIN = 6_000
 
 

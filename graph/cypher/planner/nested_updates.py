@@ -4,8 +4,8 @@
 
     SET n += @changed(n, ['address'], @map([['city', $c], ['zip', $z]]), false)
 
-In ``SET row.node.rank = 1`` the entity is not the variable. Only the values tell the two apart, so
-``@owner`` finds it when the statement runs (``functions/nested_updates.py``).
+In ``SET row.node.rank = 1``, the entity to update is ``row.node`` rather than ``row``. The syntax
+does not show that, so ``@owner`` finds the entity at run time (``functions/nested_updates.py``).
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ __all__ = ["with_nested_updates"]
 def with_nested_updates(items: Iterable[UpdateItem], scope: Scope) -> tuple[UpdateItem, ...]:
     """Rewrite the items whose subject may lie within a property.
 
-    Consecutive keys of one subject are set at once, like those of an entity.
+    Consecutive items with the same subject are combined into one update.
     """
     found: list[UpdateItem] = []
     for _, members in groupby(items, lambda i: object() if i.action == "merge" else i.subject):
         group = list(members)
         first = group[0]
-        # The subject is evaluated twice, so it must give the same both times.
+        # The rewrite evaluates the subject twice, so the subject must be deterministic.
         if not isinstance(first.subject, (s.Property, s.Index)) or is_random(first.subject):
             found += group
         elif first.action == "merge":

@@ -1,4 +1,4 @@
-"""The sizes that depend on a run's values, which the planner asks for with ``Statistics.measure``.
+"""Probes: requests to ``Statistics.measure`` for sizes that depend on parameter values.
 
 ``statements/measurements.py`` measures them, and ``statements/plan_variants.py`` replaces a plan
 when they have changed much.
@@ -60,11 +60,11 @@ Measure = Callable[[Probe], float | None]
 
 
 def not_measured(_: Probe) -> None:
-    """The measure for a plan that knows no values."""
+    """The default ``Measure``, for planning without parameter values. It always returns None."""
 
 
 def sample_probe(entity: str, label: str | None, test: s.Expression) -> SampleProbe | None:
-    """The probe for a predicate, if it reads nothing of its row but a single property."""
+    """Return a sampling probe for a predicate that reads exactly one property, or else None."""
     read = {
         part
         for part in descendants(test)

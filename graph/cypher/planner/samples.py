@@ -28,9 +28,11 @@ _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 _ARRIVALS_MAX = 256
 # The sample size for a property, and for a property that may have large values.
 _VALUES_MAX, _LARGE_MAX = 255, 16
-# The same for a restricted user, whose estimates must not show whether a hidden value is large.
+# The sample size for a user with read restrictions. It is the same for all properties, so that
+# estimates do not reveal whether a hidden value is large.
 _RESTRICTED_MAX = 64
-# A sampled node is replaced by one of this many next ids, which breaks any period up to 6.
+# Each sampled id is shifted by a pseudo-random offset below this number. That avoids a bias if
+# values repeat with a period of up to 6 ids.
 _JITTER_IDS = 60
 # The assumed number of distinct values of a property that does not occur in the sample.
 _UNSEEN_VALUES = 10.0
@@ -38,10 +40,11 @@ _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 # Relationships are sampled in runs of consecutive ids: the length of a run, the maximum number of
 # runs, and the number of runs that should have the wanted types.
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
-# Samples are cached for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships, until the
-# cache exceeds its limit on arrays or on numbers,
+# Samples are cached only for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships. The
+# other two constants limit the cached arrays and numbers. A cache that exceeds one is discarded.
 _KEPT_RELATIONSHIPS_MIN, _KEPT_ARRAYS_MAX, _KEPT_NUMBERS_MAX = 10_000, 128, 4_096
-_DRIFT_PARTS = 128  # or until an underlying count has changed by more than 1 / _DRIFT_PARTS
+# The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_PARTS.
+_DRIFT_PARTS = 128
 # Values count as common if they occur this number of times in a sample, on average.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
@@ -115,7 +118,7 @@ class Sample:
         return found
 
     def share(self, label: str | None, types: tuple[str, ...], direction: str, end: str) -> float:
-        """The share of the nodes at the other end of these relationships that have ``end``."""
+        """Estimate the share of the nodes reached by an expansion that have the label ``end``."""
         key = label, types, direction, end
         found = self._known.shares.get(key)
         if found is None:
@@ -130,10 +133,10 @@ class Sample:
         return found
 
     def degree_behind(self, arrival: Way, onward: Way) -> float:
-        """Like ``degree(*onward)``, of nodes that were reached over a relationship.
+        """Estimate the average ``onward`` degree of the nodes that ``arrival`` expands to.
 
-        A node is reached as often as it has such relationships. So where degrees are skewed, the
-        nodes that a row arrives at have far more relationships than the average one.
+        A node is reached once for each relationship that leads to it. So if degrees are skewed, the
+        reached nodes have far more relationships than an average node.
         """
         found = self._known.behind.get((arrival, onward))
         if found is None:
@@ -179,10 +182,10 @@ class Sample:
         return min(ending / max(total * len(_SIDES[direction]), 1), 1.0)
 
     def _degree_of_ends(self, types: tuple[str, ...], direction: str) -> float:
-        """The average of the nodes that have any, found from the other end of the relationships.
+        """Estimate the average non-zero degree from nodes that are reached from their neighbours.
 
-        A sample of nodes misses a few hubs, but their neighbours lead to them. A node is met that
-        way as often as its degree says, and the harmonic mean makes up for that.
+        A sample of nodes misses rare hubs, but their neighbours lead to them. This finds a node in
+        proportion to its degree, and the harmonic mean corrects that bias.
         """
         ends = self._ends_of((None, types, _OPPOSITE[direction]))[:_NODES_MAX]
         nodes, counts = np.unique(ends, return_counts=True)
@@ -224,7 +227,8 @@ class Sample:
         root, (ids, total) = self._root, self._holders(entity, label, key)
         if entity != "node":
             return ids, total
-        if total > _NODES_MAX:  # ids at even steps might all fail ``n.id % 2 = 1``
+        # Jitter the ids: evenly spaced ones might all fail a test like ``n.id % 2 = 1``.
+        if total > _NODES_MAX:
             near = np.minimum(
                 ids + _SHUFFLED[::-1][: len(ids)] % _JITTER_IDS, root.next_node_id - 1
             )
@@ -244,12 +248,15 @@ class Sample:
         size = _LARGE_MAX if self._root.may_be_large(key, of_nodes=is_node) else _VALUES_MAX
         if self._root.restrictions is not None:
             size = _RESTRICTED_MAX
-        if len(ids) > size:  # not at even steps, since values often repeat with a period
+        # Pick pseudo-randomly rather than at even steps, since values are often periodic.
+        if len(ids) > size:
             ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
         return ids, total
 
     def _value_counts(self, ids: IntArray, key: str, is_node: bool) -> list[int]:
-        """How often each value of a key comes among some entities."""
+        """Count the occurrences of each value of the property ``key`` among the entities
+        ``ids``.
+        """
         read = self._root.node_property if is_node else self._root.relationship_property
         return value_counts(read(ids, key))
 

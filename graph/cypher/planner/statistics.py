@@ -92,9 +92,9 @@ def statistics_of(root: GraphReads, measure: Measure = not_measured) -> Statisti
 def graph_magnitude(root: GraphReads, counted: tuple[Counted, ...]) -> Hashable:
     """A coarse size of a root's graph, which changes when its plans should be made anew.
 
-    Small graphs of one size share their plans. A large one has its own, since the same number of
-    nodes may be divided among labels quite differently, and a bad plan would cost much. For the
-    same reason its size includes that of each label and type that is ``counted``.
+    Small graphs of similar size share their plans. A large graph has its own plans, since its
+    labels may be distributed quite differently, and a bad plan would be expensive. For the same
+    reason, the result for a large graph includes the size of each label and type in ``counted``.
     """
     nodes, relationships = root.node_count, root.relationship_count
     owner, sizes = "", 0

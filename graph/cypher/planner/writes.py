@@ -164,7 +164,8 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
     maps = tuple(new.properties for new in made if new.properties is not None)
     items = merge.on_create + merge.on_match
     actions = {item.action for item in items}
-    if not way or (merge.relationships and reads_structure(maps)):  # such as the degree of an end
+    # A property value that reads the graph's structure, such as a degree, changes with each row.
+    if not way or (merge.relationships and reads_structure(maps)):
         return ""
     # The operator checks the keys that ``+=`` writes against those of the node, but not against
     # those of the relationship.

@@ -1,10 +1,10 @@
 """EXPLAIN and PROFILE: a plan as nested maps, in the form that Bolt clients of Neo4j expect.
 
-A node of the plan is ``{"operatorType", "args", "identifiers", "children"}``; of a PROFILE also
-``rows`` and ``time`` (nanoseconds of its own), the same inside ``args``, and ``Memory`` there.
-An operator that never ran has ``Executed: false`` there.
-There are no ``dbHits``, because the store does not count them. The ``Details`` of an operator are
-Cypher (``plan_details.py``).
+Each operator is a map with ``operatorType``, ``args``, ``identifiers`` and ``children``. PROFILE
+adds ``rows`` and ``time`` (nanoseconds, without the children), and repeats both in ``args`` along
+with ``Memory``. An operator that never ran has ``Executed: false`` in ``args``. There are no
+``dbHits``, because the store does not count them. The ``Details`` of an operator are Cypher text
+(``plan_details.py``).
 """
 
 from __future__ import annotations
@@ -47,9 +47,9 @@ _NAMES: dict[type, str] = {
 }
 # Arguments beyond this many characters are cut: a plan must not repeat a query of a mebibyte.
 _DETAILS_CHARS_MAX = 2_000
-# The maximum nesting of operators. Each takes a map and a list, and a value that is sent to a
-# client is nested at most 128 levels deep. The table in ``string-representation`` has the whole
-# tree.
+# The maximum depth of the operator tree. Each operator adds two levels (a map and a list), and a
+# value for a client may have at most 128 levels. The table in ``string-representation`` still shows
+# the whole tree.
 _NESTING_MAX = 56
 # Matches a literal that ``normalise`` turned into a parameter. Clients cannot use such names.
 _LIFTED = re.compile(r"\$( \d+)")
@@ -63,7 +63,7 @@ def describe(
 ) -> dict[str, Any]:
     """The plan as nested maps; ``profile``: the measurements of a run.
 
-    ``literals``: values that stood in the text, by the parameters in their places.
+    ``literals`` maps each parameter that replaced a literal to that literal's value.
     """
     plan = (profile and profile.plan) or plan
     is_divided = any(isinstance(node, p.Gather) for node in walk(plan))
@@ -92,7 +92,7 @@ def describe(
 def outline(plan: p.Plan) -> str:
     """Return a line for each operator, with the names that it reads but without any value.
 
-    Inputs stand below what reads them, and all but the first are indented.
+    An operator's inputs are listed below it, and all inputs but the first are indented.
     """
     lines = []
     stack = [(_operators(plan, _outlined, None), 0)]
@@ -123,10 +123,10 @@ def _outlined(node: p.Plan) -> dict[str, Any]:
 def _operators(
     plan: p.Plan, map_of: Callable[[p.Plan], dict[str, Any]], profile: Profile | None
 ) -> dict[str, Any]:
-    """The maps of all operators, as one tree in which stages are joined again."""
+    """Convert each operator with ``map_of``. A plan that was cut into stages becomes one tree."""
     numbers = {id(node): number for number, node in enumerate(walk(plan))}
     top: list[dict[str, Any]] = []
-    # A node, the stages before its own, and the list that takes its map.
+    # Each entry has a node, the stages before the node's stage, and its parent's list of children.
     stack: list[tuple[p.Plan, tuple[p.Plan, ...], list[dict[str, Any]]]] = [(plan, (), top)]
     while stack:
         node, earlier, siblings = stack.pop()
@@ -169,7 +169,7 @@ def _operator(node: p.Plan, literals: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _flatten(node: dict[str, Any], levels: int) -> None:
-    """List all operators that lie more than ``levels`` below a node side by side, top first."""
+    """Limit a tree's depth to ``levels``. Deeper operators become siblings, in preorder."""
     if levels > 1:
         for child in node["children"]:
             _flatten(child, levels - 1)
@@ -187,7 +187,7 @@ def _rounded(rows: float) -> float:
 
 
 def _add(measured: Measured, profile: Profile | None, number: int) -> bool:
-    """Add what an operator has done, and say whether it has run."""
+    """Add the measurements of operator ``number`` to ``measured``. Return whether it has run."""
     found = profile.operators.get(number) if profile is not None else None
     if found is not None:
         measured.rows = found.rows
@@ -208,7 +208,7 @@ def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -
 
 
 def _show_parts(arguments: dict[str, Any], seconds: dict[str, list[float]]) -> None:
-    """Say how many parts a gather had, who ran them, and their processor time in nanoseconds."""
+    """Report how many parts of a parallel read each worker ran, and its CPU time in nanoseconds."""
     workers = {
         worker or "statement": {"Parts": len(own), "Time": int(sum(own) * 1e9)}
         for worker, own in sorted(seconds.items())

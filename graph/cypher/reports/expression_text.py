@@ -61,7 +61,7 @@ def label_term_text(term: s.LabelTerm) -> str:
 
 
 def _parameter(e: s.Parameter) -> str:
-    """``explain.py`` replaces the parameters that stand for literals, which begin with a blank."""
+    """Format a parameter. ``explain.py`` later replaces one like ``$ 0`` by its literal."""
     return "$" + (e.name if e.name.strip().isdigit() else cypher_name(e.name))
 
 

@@ -1,8 +1,8 @@
 """Finds the indexes that would spare a statement a scan.
 
-The planner is asked: the statement is planned again as if each property that it names had an index.
-The imagined indexes that this plan uses are the advice. So the advice covers whatever the planner
-can do with an index, and never names one that it would ignore.
+This is a what-if analysis: the statement is planned again with a hypothetical index on each
+property that it names, and the indexes that this plan uses are recommended. So the advice covers
+whatever the planner can do with an index, and never names an index that it would ignore.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ from rayft.graph.storage.schema import RANGE, TEXT
 
 __all__ = ["AdvisedIndex", "advised_indexes"]
 
-# A scan of fewer nodes or relationships takes about as long as a lookup.
+# Below this number of nodes or relationships, a scan is about as fast as an index lookup.
 _ENTITIES_MIN: Final = 1_000
 # An index on a property with fewer distinct values is not selective enough.
 _DISTINCT_MIN: Final = 10
 _SAMPLE_ROWS: Final = 256
-# These bound the time that advice takes.
+# Limits on the property keys to try and on the statement's length, which keep the advice quick.
 _NAMES_MAX: Final = 64
 _TEXT_CHARS_MAX: Final = 16_384
 _SCANS: Final = (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)
@@ -99,7 +99,7 @@ def advised_indexes(shape: Shape, root: GraphReads) -> tuple[AdvisedIndex, ...]:
 def _may_gain(step: p.Plan) -> bool:
     """Whether a step reads a property by which an index might select or order rows."""
     if isinstance(step, p.Aggregation):
-        # An order serves only the extremes of all rows, and groups that each have one node.
+        # An index's order only helps a min or max over all rows, or a grouping by a node.
         is_extreme = not step.keys and all(a.function in ("min", "max") for a in step.aggregates)
         if not is_extreme and not any(isinstance(key, Variable) for _, key in step.keys):
             return False
@@ -123,14 +123,14 @@ def _imagined(
         different, held = len(counts), sum(counts)
         if different >= _DISTINCT_MIN:
             size = count * held / len(ids)
-            # Where most sampled values repeat, the sample has met nearly all that there are.
+            # If most sampled values repeat, assume that the sample has seen all distinct values.
             distinct = different if 2 * different < held else count * different / len(ids)
             for kind in kinds:
                 yield IndexUse((key,), kind, False, size, distinct)
 
 
 def _index_of(node: p.Plan) -> AdvisedIndex | None:
-    """Return the index on one property with which an operator leaves out or orders rows."""
+    """Return the single-property index that an operator uses to filter or order rows, if any."""
     if isinstance(node, p.IndexSearch):
         kind = TEXT if node.comparison.upper().startswith(("CONTAINS", "ENDS")) else RANGE
         return AdvisedIndex(node.entity, node.label, node.key, kind)

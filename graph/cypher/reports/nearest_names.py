@@ -1,8 +1,8 @@
 """The label, type or property key that was probably meant in place of an unknown one.
 
-A program may run a statement with an unknown name all day, so the candidates are remembered for as
-long as the catalog stays the same. A user from whom anything is hidden is offered no name: only a
-scan could tell which names that user may know.
+A program may run a statement with an unknown name all day, so the candidates are cached until the
+catalog changes. A user with read restrictions gets no suggestion, because only a scan could tell
+which names that user may see.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 __all__ = ["nearest_name"]
 
 _NAME_CHARS_MAX: Final = 64  # longer names take long to compare
-_REMEMBERED_MAX: Final = 256  # unknown names for each catalog
+_REMEMBERED_MAX: Final = 256  # the maximum number of cached unknown names per catalog
 
 _remembered: WeakKeyDictionary[Names, dict[str, list[str]]] = WeakKeyDictionary()
 

@@ -1,7 +1,7 @@
-"""A plan as a table for people: one line for each operator, inputs below what reads them.
+"""Formats a plan as a text table, with one line for each operator and its inputs below it.
 
-Neo4j's clients print it as it is (``string-representation``). Of an operator with several inputs
-the first goes on in its column, and the others stand one step to the right.
+Neo4j's clients print the table unchanged (``string-representation``). An operator's first input has
+the same indentation as the operator, and its other inputs are indented by one level.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Any
 __all__ = ["plan_text"]
 
 _DETAILS_CHARS_MAX = 100
-# Heading, argument, form.
+# For each numeric column: its heading, its key in an operator's ``args``, and its format string.
 _COLUMNS = (
     ("Estimated rows", "EstimatedRows", "{:.0f}"),
     ("Rows", "Rows", "{}"),

@@ -1,8 +1,8 @@
-"""Judges the remarks on a statement (``analysis/remarks.py``), and words them as notifications.
+"""Turns the remarks that apply to a statement (``analysis/remarks.py``) into notifications.
 
-A remark has its place in the text that was parsed, which has parameters where the client wrote
-literals (``normalise.py``). Both have the same tokens in the same order, so the place in the
-client's own text is found by counting them, when a notification is due and not before.
+A remark's position refers to the normalised text, in which parameters replace literals
+(``normalise.py``). That text has the same sequence of tokens as the client's. So the position in
+the client's text is found by counting tokens, which is done only for an actual notification.
 """
 
 from __future__ import annotations
@@ -42,7 +42,8 @@ def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification
         if is_known is not None and is_known(root, remark.subject) is not None:
             continue
         left.append(remark)
-        # A statement that commits as it goes has several plans.
+        # Skip the remark if the plan has no Cartesian product, or if the statement has several
+        # plans because it commits in batches.
         if remark.kind == "product" and (shape.pieces or not shape.executable(root).multiplies):
             continue
         if remark.kind == "hint" and _has_index(root, remark.subject):
@@ -78,7 +79,8 @@ def _place(remark: Remark, key: str, text: str) -> Position:
                 break
             if token.strip("`") == remark.subject and before.upper() in _BEFORE_NAMES:
                 number = at
-                if before != "(":  # else it may be a variable of the same name
+                # After "(", the token may be a variable of the same name, so keep searching.
+                if before != "(":
                     break
         before = token
     offset = 0
@@ -98,7 +100,7 @@ class _Wording(NamedTuple):
     gql_status: str
     condition: str  # GQL's words for the status
     title: str
-    text: str  # {0}: the subject
+    text: str  # a format string, in which {0} is the remark's subject
 
 
 _DEPRECATED: Final = ("Statement.FeatureDeprecationWarning", "DEPRECATION", "01N01")

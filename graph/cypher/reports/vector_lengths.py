@@ -1,4 +1,4 @@
-"""Warns of the vectors that a statement has left out of an index, because of their length.
+"""Warns when a statement writes a vector that an index omits because it has the wrong length.
 
 Such a write succeeds, as in Neo4j. The write steps give the candidates, which are checked in the
 graph after the statement. That graph is the user's view, so a warning reveals no hidden value.
@@ -43,7 +43,10 @@ _LISTS: Final = (list, tuple, array, NumberVector)
 def length_warnings(
     graph: Root | Overlay, schema: Schema, steps: Sequence[Step]
 ) -> list[Notification]:
-    """One warning for each index that lacks a vector of ``steps``, which ``graph`` has applied."""
+    """Return a warning for each vector index that omits a vector written by ``steps``.
+
+    ``graph`` must already include these writes.
+    """
     found: dict[str, Notification] = {}
     for step in steps if schema.vectors else ():
         for index in _indexes(graph, schema, step):
@@ -74,7 +77,7 @@ def _names(graph: Root | Overlay, entity: str, owner: int) -> Sequence[str]:
 
 
 def _indexes(graph: Root | Overlay, schema: Schema, step: Step) -> Iterable[Index]:
-    """At least the indexes to which a step may add entries."""
+    """Return a superset of the indexes to which a write step adds entries."""
     match step:
         case NewNode() | CreateNodes():
             return schema.indexes_on(NODE, step.labels)
@@ -93,7 +96,7 @@ def _indexes(graph: Root | Overlay, schema: Schema, step: Step) -> Iterable[Inde
 
 
 def _suspects(step: Step, key: str, dimensions: int) -> Iterator[int]:
-    """Yield the entities to which a step gives a label, or a vector of another length."""
+    """Yield the entities to which a step gives a new label, or a vector of the wrong length."""
     match step:
         case LabelAdded():
             yield step.id

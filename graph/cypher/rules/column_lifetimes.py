@@ -73,7 +73,8 @@ def _pruned(plan: p.Plan, needed: Names) -> tuple[p.Plan, Names]:
 
 
 def _pruned_inside(step: _Node, needed: Names) -> _Node:
-    if isinstance(step, p.Unwind):  # its list is not needed for each of its elements
+    # Unwind drops unneeded columns itself, so that it does not copy its list to every row.
+    if isinstance(step, p.Unwind):
         return replace(step, needed=tuple(sorted(needed)))
     pruned = with_inner_plans(step, lambda inner: _pruned(inner, wanted_inside(step, needed))[0])
     if isinstance(pruned, (p.Cartesian, p.HashJoin)):

@@ -5,8 +5,8 @@
     Create (b), (a)-[anon:WROTE]->(b)      Create (a:User), (b), (a)-[anon:WROTE]->(b)
     Create (a:User)
 
-That is the same unless the second clause reads what the first made. Scripts that build a graph in
-one statement have hundreds of such clauses in a row.
+The result is the same unless the second clause reads what the first created. Scripts that build a
+graph in one statement have hundreds of consecutive CREATE clauses.
 """
 
 from __future__ import annotations

@@ -4,14 +4,14 @@
 
     MATCH (m:Film) SEARCH m IN (VECTOR INDEX plots FOR $v WHERE m.year > 2000 LIMIT 5) SCORE AS s
 
-It is written as a call, whose rows MATCH and its WHERE then test::
+The parser rewrites SEARCH to a procedure call, whose rows the MATCH and its WHERE then filter::
 
     CALL `@search nodes`('plots', $v, 5, [['year', '>', 2000]], 0) YIELD node AS m, score AS s
     MATCH (m:Film)
 
-The WHERE inside the brackets filters before the limit applies, so it loses none of the five. It may
-only have comparisons of a property with a value, joined by AND. A FULLTEXT INDEX has no such WHERE,
-and the call is that of ``db.index.fulltext.queryNodes``.
+The WHERE inside the parentheses filters before the limit applies, so it removes none of the five
+results. It may only have comparisons of a property with a value, joined by AND. A search of a
+FULLTEXT INDEX has no inner WHERE, and calls ``db.index.fulltext.queryNodes``.
 
 With AMONG MATCHES in place of IN, the call gets the ids that the pattern matches, and ranks only
 those. Ids take far less memory than rows, so the pattern is matched again from the few best::
@@ -20,7 +20,8 @@ those. Ids take far less memory than rows, so the pattern is matched again from 
         COLLECT { MATCH (p)-->(m) RETURN DISTINCT id(m) }) YIELD node AS m, score AS s
     MATCH (p)-->(m)
 
-After ``WITH DISTINCT m``, the values of ``m`` are collected, and that subquery begins with them.
+If the search follows ``WITH DISTINCT m``, the values of ``m`` are collected in a list, and the
+COLLECT subquery begins by unwinding that list.
 
 The same procedure answers for PLAIN TEXT and for several indexes. Its arguments are the sources
 (index, form, query, analyzer), the values of SKIP and LIMIT, and the ids.
@@ -75,7 +76,7 @@ __all__ = [
     "read_search_after",
 ]
 
-# Nobody can write such a name.
+# Names of internal procedures, which clients cannot write.
 SEARCH_NODES: Final = "@search nodes"
 SEARCH_RELATIONSHIPS: Final = "@search relationships"
 
@@ -95,7 +96,10 @@ class _SearchedIndex(NamedTuple):
 
 
 def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
-    """Read the SEARCH of a MATCH, if it has one. Returns the one or two clauses that they mean."""
+    """Read the optional SEARCH of a MATCH.
+
+    Return a clause to insert before the MATCH (or None), and the clause that replaces the MATCH.
+    """
     at = parser.at
     if not parser.accept_word("SEARCH"):
         return None, match
@@ -120,7 +124,8 @@ def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
     call = CallProcedure(name, arguments, tuple(yields), None, position=match.position)
     if not match.optional:
         return call, match
-    # Only the analysis knows which other variables are new, so OPTIONAL MATCH binds them.
+    # The subquery returns only the hit and its score, since the parser does not know which other
+    # variables are new. With AMONG MATCHES, the OPTIONAL MATCH stays to bind those variables.
     found = _optional(call, match, distinct=is_among)
     return (found, match) if is_among else (None, found)
 
@@ -143,10 +148,10 @@ def read_search_after(parser: Parser, clauses: list[Clause]) -> tuple[Clause | N
 
 
 def among_distinct_rows(clauses: list[Clause], call: Clause) -> list[Clause]:
-    """The clauses for ``call``, if it searches a variable of the WITH DISTINCT before it.
+    """Rewrite a search among the values of a preceding WITH DISTINCT to a list of clauses.
 
-    The search runs once for each combination of that clause's other columns. Any other clause is
-    returned as it is.
+    The search runs once for each combination of the other columns of the WITH. If ``call`` is not
+    this kind of search, the result is ``[call]``.
     """
     columns = _distinct_columns(clauses)
     match call:
@@ -173,7 +178,7 @@ def among_distinct_rows(clauses: list[Clause], call: Clause) -> list[Clause]:
 
 
 def _distinct_columns(clauses: list[Clause]) -> list[str]:
-    """The columns of the last clause, if that is a WITH DISTINCT which names them all."""
+    """Return the columns of the last clause if it is a WITH DISTINCT without ``*``, else []."""
     match clauses:
         case [*_, With(projection)] if projection.distinct and not projection.star:
             return [item.name for item in projection.items]
@@ -186,7 +191,8 @@ def _entity(parser: Parser, match: Match, variable: str, is_among: bool, at: int
     for path in match.patterns:
         entities |= {step.variable: "relationship" for step in path.singles if step.hops is None}
         entities |= {node.variable: "node" for node in path.nodes}
-    # To bind the inside of a shortest path beforehand would change which path is shortest.
+    # SEARCH binds its variable before the path is matched. For an inner node or a relationship of a
+    # shortest path, that would change which path is the shortest.
     shortest = [path for path in match.patterns if is_among and (path.selector or path.shortest)]
     inside = [node.variable for path in shortest for node in path.nodes[1:-1]]
     inside += [step.variable for path in shortest for step in path.singles]
@@ -201,7 +207,7 @@ def _entity(parser: Parser, match: Match, variable: str, is_among: bool, at: int
 
 
 def _check_alone(parser: Parser, match: Match, variable: str, entity: str, at: int) -> None:
-    """Refuse a pattern for SEARCH ... IN that is more than its node or relationship."""
+    """Raise an error unless the pattern of SEARCH ... IN is just one node or one relationship."""
     path, *others = match.patterns
     names = [*(node.variable for node in path.nodes), *(step.variable for step in path.singles)]
     is_longer = len(path.nodes) > 2 or (entity == "node" and path.singles)
@@ -271,7 +277,8 @@ def _candidates(
 ) -> Expression:
     """A subquery for the ids that pass all conditions, except those on the score."""
     for node in descendants(match):
-        # Each level would double the size of the statement.
+        # The conditions are copied into the subquery, so each level of nested searches would double
+        # the size of the statement.
         if isinstance(node, CallProcedure) and node.name in RANKED_SEARCHES.values():
             parser.error(
                 "SEARCH ... AMONG MATCHES cannot have this other SEARCH in its conditions."

@@ -84,7 +84,8 @@ def relationship_access(
         if all(ways):
             parts = [min(each, key=_ROWS) for each in ways]
             paths.append(union_of(parts) if len(parts) > 1 else parts[0])
-    is_apart = bound.isdisjoint(edge.ends)  # expanding a bound node by type is faster
+    # If an end node is bound, expanding it by type is faster than a scan.
+    is_apart = bound.isdisjoint(edge.ends)
     if not paths and is_apart and (named := named_types(edge, tests, bound)) is not None:
         scan = p.DynamicTypeScan(p.Argument(), edge.variable, named.names, named.every)
         rows = max(statistics.relationships * label_share(named, statistics), IN_ROWS)

@@ -45,7 +45,8 @@ class Compared(NamedTuple):
 class Conditions:
     """The predicates on a ``variable`` that is looked up after the ``known`` ones are bound.
 
-    ``comparisons`` are those with a known value, and ``equal`` has the first equality of each key.
+    ``comparisons`` are the predicates that compare with an already computable value. ``equal`` maps
+    each property key to the first equality on it.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""An OR whose branches can each be looked up is the union of these lookups.
+"""Plans an OR as a union of lookups, if each of its branches can use a lookup.
 
 ``n.id = $a OR n.code = $b`` takes two lookups. A branch that does not mention the variable, as in
 the optional filter ``$id IS NULL OR n.id = $id``, is a *guard*: the access path that would be used
@@ -35,7 +35,9 @@ Access = Callable[[list[Expression]], AccessPath | None]
 
 
 def union_of(parts: Sequence[AccessPath], *implied: Expression) -> AccessPath:
-    """The access path that unites ``parts``. It answers the predicates that all of them do."""
+    """Return the union of the access paths ``parts``. It consumes a predicate if every part
+    does.
+    """
     first = parts[0]
     leaves = tuple(part.on(Argument()) for part in parts)
     # Unions may be nested, and each needs a column of its own.
@@ -88,7 +90,11 @@ def _is_disjunction(test: Expression) -> bool:
 def _with_guards(
     usual: AccessPath, lookups: list[AccessPath], guards: list[Expression], bound: Set[str]
 ) -> AccessPath:
-    """Unite the lookups with the guarded ``usual`` path, or return that alone if it is as good."""
+    """Unite the lookups with the ``usual`` access path, which then runs only if the guard is true.
+
+    For ``$id IS NULL OR n.id = $id``, the guard is ``$id IS NULL``. Return ``usual`` alone if the
+    union is no better.
+    """
     if sum(lookup.rows for lookup in lookups) > usual.rows * _GUARDED_SHARE_MAX or len(guards) > 1:
         return usual
     if all(lookup.gives_order for lookup in lookups):  # one ordered scan serves all branches
@@ -97,7 +103,7 @@ def _with_guards(
     union = union_of(
         [*lookups, replace(usual, rows=usual.rows * _GUARD_SHARE, leaf=guarded)], *guards
     )
-    # A scan for each row would take the place of a hash join.
+    # A union that depends on the input row would repeat its scan per row, and prevent a hash join.
     return usual if not usual.seek and union.needs(bound) else union
 
 

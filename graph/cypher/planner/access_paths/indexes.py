@@ -2,10 +2,10 @@
 
 An index can answer these predicates on one variable, if the compared value is already known:
 
-* equality of all its properties; or of the first few, and then a range of the next;
-* a list that the value of a property is in, wherever an equality would do;
-* ``STARTS WITH``, and of a text index ``ENDS WITH``, ``CONTAINS`` and equality;
-* of a point index distances, boxes and equality.
+* equality on all its keys, or equality on a prefix of its keys and a range on the next key;
+* ``key IN list``, wherever it could answer an equality;
+* ``STARTS WITH``, and for a text index also ``ENDS WITH``, ``CONTAINS`` and equality;
+* for a point index: distances, bounding boxes and equality.
 
 Estimates come from the numbers of entries and distinct keys, and for a range from the values of its
 bounds. So the more selective of two indexes wins. A predicate that an index answers exactly is
@@ -44,7 +44,8 @@ from rayft.graph.cypher.syntax.variables import all_of, free_variables
 __all__ = ["IN_ROWS", "AccessPath", "index_paths", "list_length", "measured_range"]
 
 IN_ROWS = 5.0  # the assumed length of a list whose value is not known
-_WIDER = 1.01  # breaks ties between indexes in favour of the narrower one, or a range index
+# A small penalty, so that a tie goes to the index with fewer keys, or to a range index.
+_WIDER = 1.01
 # The selectivity of a range with 0, 1 or 2 bounds whose values are not known.
 _BOUNDED_SHARES = (1.0, 0.3, 0.1)
 # In an index with fewer entries, the size of a range is guessed and not counted, because the
@@ -61,10 +62,11 @@ _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # assumed
 
 @dataclass(frozen=True)
 class AccessPath:
-    """A leaf plan that can be put on any input. ``seek``: it finds rows without a scan.
+    """One way to find a variable's entities: a lookup if ``seek`` is true, and otherwise a scan.
 
-    ``leaf`` stands on an ``Argument``. It answers the ``consumed`` predicates exactly. The
-    ``implied`` ones narrow it too, but stay as filters.
+    ``leaf`` is a plan on an ``Argument``, which ``on`` puts on any input. It answers the
+    ``consumed`` predicates exactly. It also uses the ``implied`` predicates, but these stay as
+    filters.
     """
 
     variable: str
@@ -74,7 +76,8 @@ class AccessPath:
     leaf: p.Plan
     entity: str = NODE
     implied: tuple[s.Expression, ...] = ()
-    gives_order: bool = False  # whether the path scans a range of one of the ``limited_sort_keys``
+    # Whether this is a range scan in an order that a LIMIT can use (``limited_sort_keys``).
+    gives_order: bool = False
 
     def on(self, plan: p.Plan) -> p.Plan:
         *first, last = steps_of(self.leaf)
@@ -189,14 +192,14 @@ class _IndexCandidate(NamedTuple):
             counted = measured_range(self.wanted, self.label, index.keys, self.statistics)
             if counted is not None:
                 return min(max(counted, _RANGE_ROWS_MIN), index.size)
-        # An index on just the first keys knows best how many entries they have.
+        # An index on exactly the keys with equalities gives the best estimate for that prefix.
         exact = [i for i in self.indexes if (i.keys, i.kind) == (index.keys[:length], "range")]
         rows = exact[0].rows_of() * _WIDER if exact else index.rows_of(length)
         share = _BOUNDED_SHARES[bounds] if part.prefix is None else _SEARCHES["STARTS_WITH"]
         return max(rows * share, 1.0)
 
     def _by_list(self, key: str, listed: Compared) -> Iterator[AccessPath]:
-        """In an index of several properties, ``key IN list`` is an equality for each member."""
+        """Yield the path for ``key IN list``. A composite index does one lookup for each member."""
         if len(self.used.keys) == 1:
             step = p.IndexIn(*self._head, key, listed.value, self.wanted.entity)
             yield self._path(
@@ -244,7 +247,7 @@ class _IndexCandidate(NamedTuple):
 def _areas(
     wanted: Conditions,
 ) -> Iterator[tuple[s.Expression, str, s.Expression, tuple[s.Expression, ...]]]:
-    """The predicate, shape, point and other values of each area in which a point must lie."""
+    """Yield (predicate, shape, point, bounds) for each bounding-box or distance predicate."""
     for each in (*wanted.comparisons, *wanted.tests):
         match each:
             case s.FunctionCall("point.withinbbox", (point, low, high)):

@@ -18,7 +18,8 @@ from rayft.graph.cypher.syntax.variables import descendants, mentioned
 __all__ = ["by_values"]
 
 _Tree = TypeVar("_Tree")
-# A write may change the values, and a nested subquery would have to import them.
+# A subquery with one of these is not rewritten: a write may change the property values, and a
+# nested subquery would have to import them.
 _OBSTACLES = frozenset((DependentJoin, Mutation, s.CallProcedure, s.CallSubquery))
 
 

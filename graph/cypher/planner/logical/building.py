@@ -137,7 +137,8 @@ def _grouping(
         return columns.get(node, node if isinstance(node, PATTERNS) else None)
 
     values = tuple((name, held.get(name) or rewrite(value, visit)) for name, value in items)
-    # An imported variable beside an aggregate is a key, too: without rows there is no result.
+    # An imported variable that is used outside the aggregates becomes a grouping key, too. So an
+    # empty input gives no result row.
     read = free_variables(values)
     grouped = {held[name].name: value for name, value in keys}
     grouped |= {name: s.Variable(name) for name in imported if name in read}

@@ -27,9 +27,9 @@ __all__ = ["counted_by", "split_by_length"]
 
 
 def counted_by(reader: LogicalOperator) -> Names | None:
-    """The variables for whose values an operator needs only the number of its input rows.
+    """For a grouping that can use row counts in place of rows, return the variables that it reads.
 
-    Returns None if the operator needs each row, or does not need their number at all.
+    Return None for any other operator, and for a grouping whose aggregates all ignore duplicates.
     """
     if not isinstance(reader, Grouping) or reader.needs_all_rows:
         return None

@@ -1,7 +1,7 @@
 """Brings together the parts of a pattern that a query spreads over several clauses.
 
-The solver can then begin anywhere in the whole pattern. An expression that runs for other rows
-because of a rewrite here must not fail for any of them.
+The solver can then begin anywhere in the whole pattern. A rewrite may cause an expression to be
+evaluated for different rows, so it applies only if no row can make that expression fail.
 """
 
 from __future__ import annotations
@@ -53,7 +53,8 @@ def unnest_subqueries(plan: _Plan, types: Types) -> _Plan:
         body = _body_of(operator)
         is_connected = body and isinstance(body[0], PatternJoin) and _reads_input(body[0])
         if is_connected and all(_is_total_per_row(each, types) for each in body):
-            result += (Projecting(()), *body)  # like a WITH, which a check of rights may need
+            # The empty projection acts like a WITH, which a privilege check may need.
+            result += (Projecting(()), *body)
         else:
             result.append(operator)
     return result
@@ -65,7 +66,7 @@ def _body_of(operator: LogicalOperator) -> Sequence[LogicalOperator]:
             return branch.operators
         case Unnest(s.PatternComprehension(pattern, where, value), name, new):
             if any(step.hops for step in pattern.relationships):
-                return ()  # a search would mix the elements of different lists
+                return ()  # a path search would interleave the elements of different rows' lists
             return join_with((pattern,), (*conjuncts(where),), new), Projecting(((name, value),))
     return ()
 
@@ -151,7 +152,7 @@ def equated(test: s.Expression) -> tuple[str, ...]:
 
 
 def join_across_projections(plan: _Plan, types: Types) -> _Plan:
-    """Merge consecutive plain projections, and move one between two joins behind both.
+    """Merge consecutive plain projections, and move a projection between two joins after both.
 
     ``MATCH (a)-->(b) WITH b AS c MATCH (c)-->(d)`` becomes ``MATCH (a)-->(b) MATCH (b)-->(d) WITH
     b AS c, d``.
@@ -222,7 +223,10 @@ def whole_patterns(plan: _Plan) -> _Plan:
 
 
 def _without_copies(join: PatternJoin, later: PatternJoin) -> PatternJoin:
-    """Remove the early copies of a later part's predicates. The solver makes its own."""
+    """Remove from ``join`` the ``TRY`` copies that pushdown made of the predicates of ``later``.
+
+    The two joins are now planned together, and the solver itself tests predicates early.
+    """
     copies = [s.Unary("TRY", test) for test in later.predicates]
     kept = tuple(test for test in join.predicates if test not in copies)
     return join if len(kept) == len(join.predicates) else replace(join, predicates=kept)

@@ -143,7 +143,7 @@ class RecursiveJoin(PatternJoin):
 class MultiJoin(LogicalOperator):
     """Inner joins that form one whole pattern, whose relationships can be followed in any order.
 
-    Only the relationships of one part must differ from one another.
+    Relationship uniqueness applies within each part, but not between parts.
     """
 
     parts: tuple[PatternJoin, ...]
@@ -196,7 +196,7 @@ class Unnest(LogicalOperator):
 
 @dataclass(frozen=True)
 class Selection(LogicalOperator):
-    """Keeps the rows that pass all predicates. Each predicate guards the later ones."""
+    """Keeps the rows that pass all predicates. A rejected row raises no error in later ones."""
 
     predicates: tuple[s.Expression, ...]
 
@@ -218,7 +218,7 @@ class Grouping(LogicalOperator):
 
 @dataclass(frozen=True)
 class Deduplication(LogicalOperator):
-    """Keeps the first row for each value of some variables."""
+    """DISTINCT: keeps the first row for each combination of values of ``keys``."""
 
     keys: tuple[s.Variable, ...]
 

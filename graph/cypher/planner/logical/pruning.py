@@ -211,8 +211,8 @@ def _only_passes(operator: LogicalOperator) -> bool:
 def _ignores_order(plan: _Plan, *, is_ordered: bool) -> bool:
     """Whether a plan aggregates its input in a way that the order of the rows cannot change.
 
-    If the input ``is_ordered``, the order of groups, the rounding of a sum and the choice among
-    equal extremes are promised, too. Only a count of all rows ignores the order then.
+    If the input ``is_ordered``, users can also rely on the order of groups, the rounding of a sum,
+    and the choice among equal minima or maxima. In that case, only an ungrouped count qualifies.
     """
     for at, operator in enumerate(plan, 1):
         if isinstance(operator, Grouping) and not is_random(tuple(plan[:at])):

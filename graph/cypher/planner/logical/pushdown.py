@@ -10,8 +10,8 @@ In the join an index can answer the predicate, and the operators in between see 
 *simple* predicate only compares properties and constants. It moves past every operator that has no
 effects and commutes with it. Any other predicate may be costly, and moves only to the nearest join.
 
-If a predicate can fail and would meet rows that it was not written for, it stays where it is. The
-join then gets a copy ``TRY predicate``, which keeps the rows for which the predicate fails.
+A predicate that can raise an error stays in place if moving it would expose it to additional rows.
+The join then gets a copy, ``TRY predicate``, which keeps the rows for which an error occurs.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ _GROWTH_MAX = 100
 
 
 class _Stop(NamedTuple):
-    """A predicate in terms of the output of the operator ``at``.
+    """A place to which a predicate could move: ``test`` is its form after operator number ``at``.
 
     ``is_near`` says that only projections, sorts and selections lie between that operator and the
     predicate's own place. ``same_rows`` says that none of them drops a row.
@@ -135,7 +135,8 @@ def _push(done: _Plan, start: _Stop, types: Types) -> bool:
         if found:
             later = done[at + 1 :]
             del done[at:]
-            if isinstance(found[0], Selection):  # an anti-join, which may move on
+            # The optional join became a NOT EXISTS filter, which may be pushed down further.
+            if isinstance(found[0], Selection):
                 _append(done, found.pop(0), types)
             done += found + later
             return not is_copy
@@ -151,8 +152,8 @@ def _stops(done: _Plan, start: _Stop, types: Types) -> Iterator[_Stop]:
             return
         if operator.has_state if is_simple(test) else not is_near or operator.needs_all_rows:
             return
-        # Only inlined constants could still make it movable. Looking for them beyond other
-        # selections would take quadratic time in a long chain of WITH ... WHERE.
+        # A predicate that must stay could become movable only by inlining a constant. Searching for
+        # one beyond other selections would take quadratic time in a chain of WITH ... WHERE.
         if isinstance(operator, Selection) and _must_stay(test, types):
             return
         yield _Stop(at, test, is_near, same_rows)
@@ -267,7 +268,7 @@ def _existence(
 
 
 def _rejects_nulls(test: s.Expression, names: Names) -> bool:
-    """Whether a predicate is not true in a row in which all of some variables are null."""
+    """Whether a predicate rejects every row in which all variables in ``names`` are null."""
     match test:
         case s.Binary("AND" | "OR" as operator, left, right):
             sides = [_rejects_nulls(side, names) for side in (left, right)]
@@ -287,9 +288,9 @@ def _is_null(value: s.Expression, names: Names) -> bool:
 def _with_ends_narrowed(
     search: LogicalOperator, join: PatternJoin, types: Types
 ) -> LogicalOperator:
-    """Copy a pattern that the next join requires of a selected path's end into the search.
+    """Filter the end nodes of a path search by the next join's pattern, added as an EXISTS.
 
-    A selector searches for a path to each node that its end may be, so fewer ends save searches.
+    A selector such as SHORTEST runs a search for each candidate end node, so this saves searches.
     """
     if not isinstance(search, RecursiveJoin) or search.optional or not search.selected_path:
         return search

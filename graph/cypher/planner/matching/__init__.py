@@ -1,1 +1,1 @@
-"""How the patterns of a MATCH are followed: from where, in which order, and which paths count."""
+"""Plans the patterns of a MATCH: the start node, the join order, and the selection of paths."""

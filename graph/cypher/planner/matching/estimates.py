@@ -45,7 +45,7 @@ class Estimates:
 
     statistics: Statistics
     labels: Mapping[str, Collection[str]]
-    types: dict[str, tuple[str, ...]] = field(default_factory=dict)  # of the relationships
+    types: dict[str, tuple[str, ...]] = field(default_factory=dict)  # each relationship's types
     # All predicates of the pattern that are about a single variable, by its name.
     tests: dict[str, list[s.Expression]] = field(default_factory=dict)
     _measured_shares: dict[tuple[s.Expression, str, bool], float | None] = field(
@@ -95,7 +95,8 @@ class Estimates:
         later = max(self.branching(edge, source), 1.1)
         first = max(degree, 1.1)
         passed = self._step_share(edge)
-        if later * passed < 1:  # paths die out, so most are as short as they may be
+        # Fewer than one path survives each hop, so most paths have the minimum length.
+        if later * passed < 1:
             hops = edge.minimum
         paths = first * passed * (later * passed) ** (min(hops, _HOPS_MAX) - 1) if hops else 1.0
         return float(min(paths, _ROWS_MAX))
@@ -158,11 +159,11 @@ class Estimates:
         return self._sampled_share(predicate, reached) or self._guessed_share(predicate)
 
     def join_share(self, keys: Iterable[s.Expression], rows: float) -> float:
-        """The share of pairs that pass equalities between two sides, one of ``rows`` rows."""
+        """Estimate the selectivity of a join on the equalities ``keys``. One side has ``rows``."""
         return 1 / prod(self._distinct(key) or max(float(rows**0.5), 1.0) for key in keys)
 
     def _distinct(self, equality: s.Expression) -> float:
-        """How many values an indexed property on either side has; 0 if that is not known."""
+        """The number of distinct values of an indexed property in an equality; 0 if unknown."""
         found = [0.0]
         for value, _ in equal_sides(equality):
             for label in self.labels.get(name := subject_of(value) or "", ()):
@@ -187,7 +188,7 @@ class Estimates:
 
     def _sampled_share(self, predicate: s.Expression, reached: Reached) -> float | None:
         """The selectivity of a predicate on a property, estimated from a sample of its values."""
-        if not self.types:  # without relationships there is little to choose
+        if not self.types:  # a pattern without relationships has too few plans to justify a sample
             return None
         match predicate:
             case s.Binary("=", left, right):
@@ -208,7 +209,7 @@ class Estimates:
         return self._measured_shares[asked]
 
     def _measured_share(self, test: s.Expression, name: str, is_reached: bool) -> float | None:
-        """The share that passes a test of one property, for the values of the run."""
+        """Measure the selectivity of a test on one property, with this run's parameter values."""
         if (sampled := self._sampled(name)) is None or not (probe := sample_probe(*sampled, test)):
             return None
         entity, label = sampled
@@ -225,12 +226,16 @@ class Estimates:
             return 1.0
         types = self.types.get(name)
         total = self.statistics.relationships_of(types) if types else self.nodes(name)
-        if label is None and is_reached:  # see ``_values``
+        # As in ``_values``, assume that a node reached by an expansion has the property.
+        if label is None and is_reached:
             total *= self.statistics.values(entity, label, probe.key)[0]
         return min(max(rows, 1.0) / total, 1.0)
 
     def _values(self, value: s.Expression, reached: Reached) -> tuple[float, float] | None:
-        """See ``Statistics.values``; None unless this is a property of which there is a sample."""
+        """Estimate the share of entities that have a property, and its number of distinct values.
+
+        Return None if ``value`` is not a property, or is not sampled.
+        """
         if not isinstance(value, s.Property) or not isinstance(value.subject, s.Variable):
             return None
         if (sampled := self._sampled(name := value.subject.name)) is None:
@@ -243,7 +248,7 @@ class Estimates:
         """The kind of entity and the label or type of a variable, if it is worth a sample."""
         types = self.types.get(name, ())
         if len(types) == 1 and self.statistics.type_count(types[0]) >= _SAMPLED_MIN:
-            # A pattern of one relationship has no order that would be worth this sample.
+            # With only one relationship, there is no join order that a sample could improve.
             return None if len(self.types) == 1 else ("relationship", types[0])
         if name not in self.labels or name in self.types or self.statistics.nodes < _SAMPLED_MIN:
             return None

@@ -48,7 +48,11 @@ def apart_from_rows(
 def _with_guards_kept(
     clause: Match, of_rows: list[Expression]
 ) -> tuple[list[Expression], list[Expression]]:
-    """Split the conditions, deferring the errors of node tests that ``of_rows`` may guard."""
+    """Split the conditions into those for the shared search and those to test afterwards.
+
+    ``of_rows`` read the input rows, and so run afterwards. They may guard a later node test against
+    errors, so that test runs under ``TRY`` in the search, and again afterwards.
+    """
     types, own, later = pattern_types(clause.patterns), list[Expression](), list[Expression]()
     for test in conjuncts(clause.where):
         is_of_nodes = all(types.get(name) == NODE for name in free_variables(test))

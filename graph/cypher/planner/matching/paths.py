@@ -29,7 +29,7 @@ __all__ = ["any_steps", "finds_ends_first", "plan_selected"]
 
 
 def finds_ends_first(pattern: s.PathPattern, where: s.Expression | None, scope: Scope) -> bool:
-    """Whether a selected path is for ``plan_selected``, and not for the solver of patterns."""
+    """Whether a path with a selector needs ``plan_selected``, which binds its end nodes first."""
     assert pattern.selector is not None
     if not is_one_search(pattern):
         return True
@@ -96,7 +96,8 @@ def plan_selected(
     types = {**context.types_of(scope), **dict.fromkeys(ends, NODE)}
     (first, own), (last, more) = (_without_fallible(end, types, inside) for end in (first, last))
     alone = [*own, *more, *alone]
-    # Only a pair of ends that has a path may raise an error, so these are tested again above.
+    # An error may only be raised for end nodes that have a path. So predicates that can fail run
+    # under TRY before the search, and again after it.
     again = [test for test in alone if _is_postponed(test, types)]
     alone, rest = [s.Unary("TRY", test) if test in again else test for test in alone], again + rest
     finding = tuple(s.PathPattern(None, (end,), ()) for end in (first, last))
@@ -129,7 +130,10 @@ def _is_postponed(test: s.Expression, types: Types) -> bool:
 def _without_fallible(
     end: s.NodePattern, types: Types, inside: set[str | None]
 ) -> tuple[s.NodePattern, list[s.Expression]]:
-    """Split the conditions off a path's end if one can fail. ``inside``: the path's variables."""
+    """Split a path's end node into a bare node and its conditions, if one of those can fail.
+
+    A node whose conditions read the path's inner variables (``inside``) is returned unchanged.
+    """
     own = own_tests(replace(end, labels=()), str(end.variable))
     tests = [each for test in own for each in conjuncts(test)]
     if free_variables(end) & inside or not any(_is_postponed(test, types) for test in tests):
@@ -138,8 +142,8 @@ def _without_fallible(
 
 
 def _repeated_parts(pattern: s.PathPattern) -> tuple[tuple[int, int], ...]:
-    """The value of ``SelectPaths.parts`` for a pattern."""
-    # A search is not limited, and may find a path without relationships.
+    """For each repeated part, return the length of one repetition and the minimum of the rest."""
+    # Leave out searches such as *BFS: no length limit applies to them, and they may match 0 hops.
     listed = [step for step in pattern.relationships if not getattr(step, "search", None)]
     repeated = [repetition(step) for step in listed if step.hops is not None]
     parts = [(len(once.singles), len(once.singles) * least) for once, least, _ in repeated]

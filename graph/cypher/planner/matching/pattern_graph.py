@@ -41,7 +41,7 @@ def flipped(direction: s.Direction) -> s.Direction:
 
 @dataclass(eq=False)
 class Edge:
-    """A relationship of the pattern graph. ``many``: variable length."""
+    """A relationship of the pattern graph. ``many`` says that it has a variable length."""
 
     variable: str
     left: str
@@ -61,8 +61,8 @@ class Edge:
     lists: tuple[str, ...] = ()  # the variables of ``group``, which are lists outside it
     selector: s.PathSelector | None = None
     mode: s.PathMode | None = None
-    pair_test: s.Expression | None = None  # see ``plan.VariableExpand``
-    clause: int = 0  # only relationships of one MATCH must differ
+    pair_test: s.Expression | None = None  # the predicate on consecutive relationships
+    clause: int = 0  # the number of its MATCH; relationship uniqueness applies per MATCH
 
     @property
     def parts(self) -> tuple[str, str, str]:

@@ -81,16 +81,18 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["PatternSolver", "plan_pattern"]
 
-# The cost of a search between two nodes, in entities visited by a search from one end.
+# A bidirectional search is assumed to cost as much as visiting this number of entities in a search
+# from one end.
 _SEARCH_ENTRIES = 10_000
-# For searches batched over many rows: the cost of one pair of ends, in nodes reached from one end,
-# and the cost of reaching one node, in nodes scanned.
+# Relative costs for searches that are batched over many rows. Searching between one pair of nodes
+# costs as much as reaching _PAIR_NODES nodes from one end. Reaching one node costs as much as
+# scanning _SCANNED_NODES nodes.
 _PAIR_NODES = 4
 _SCANNED_NODES = 50
 
 
-# The number of best starts whose total cost is compared, and the factor within which their row
-# estimates must lie.
+# The planner compares the total costs of up to _STARTS_MAX starting points. It considers those
+# whose estimated rows are within a factor of _ALIKE of the lowest estimate.
 _STARTS_MAX = 4
 _ALIKE = 10.0
 # With more candidate starts than this, large scans with selective predicates are not considered.
@@ -104,7 +106,7 @@ _CLEARLY = 2.0
 _SEMI_JOIN_GAIN = 4.0
 # The cost of a row in a hash join's table, relative to a row from an index lookup.
 _HASHED = 3.0
-# Rows expected in the argument of an inner plan.
+# The assumed number of outer rows that an inner plan receives.
 _OUTER_ROWS = 10.0
 
 _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.AccessUnion)
@@ -120,14 +122,14 @@ class PatternSolver:
 
     def __init__(self, context: PlannerContext, plan: p.Plan, scope: Scope, depth: int = 0) -> None:
         self.context = context
-        self.depth = depth  # see ``Unmatched``
+        self.depth = depth  # the nesting depth of remainder plans (``remainders.py``)
         self.plan = plan
         self.outer = scope
         self.scope: Scope = dict(scope)
         self.bound: set[str] = set(scope)
         self.graph = PatternGraph()
         self.solved: list[Edge] = []
-        self.inside: list[s.Expression] = []  # predicates of single nodes and relationships
+        self.inside: list[s.Expression] = []  # predicates written inside the patterns
         # All variables except the local ones of subqueries.
         self.names: frozenset[str] = frozenset()
         self.estimates = Estimates(context.statistics, self.graph.labels)
@@ -271,7 +273,8 @@ class PatternSolver:
                 "put them into MATCH clauses of their own"
             )
         assert not self.graph.predicates, "unsolved pattern"
-        if matches:  # otherwise this is one side of a join
+        # Without clauses, this solver plans one side of a join, and its parent adds the rechecks.
+        if matches:
             self.plan = self.rechecks.completed(self.plan)
         self.context.labels.update(self.graph.labels)
         for name in {*self.graph.nodes}.difference(self.outer):
@@ -290,7 +293,7 @@ class PatternSolver:
         joined = {end for edge in self.graph.edges for end in (edge.left, edge.right)}
         for name, _ in nodes:
             if name in self.outer and name not in joined:
-                # Nothing else would drop a row in which an OPTIONAL MATCH has found nothing.
+                # A null node from an OPTIONAL MATCH must not match, and no expansion drops it here.
                 found = s.IsNull(s.Variable(name), True)
                 self.graph.predicates.append(Predicate(found, frozenset((name,))))
 
@@ -313,7 +316,8 @@ class PatternSolver:
     def _filter(self, test: s.Expression, *, is_last: bool = False) -> None:
         is_counted = self.start is not None and self.start.accounts_for(test)
         rows = self.plan.rows * (1.0 if is_counted else self.estimates.share(test, self.reached))
-        # Rules may move a plain filter below the relationships, so it stays an early one there.
+        # Only a filter that stays last may raise errors at once. Rules may move a filter without a
+        # subquery below the expansions, so such a filter must defer its errors.
         stays_last = is_last and (not self.solved or has_pattern(test))
         if stays_last and self.rechecks.is_last(test):
             self.plan = p.Filter(*self.context.lift(self.plan, test, self.scope), rows=rows)
@@ -321,7 +325,7 @@ class PatternSolver:
             self.plan = self.rechecks.filter(self.plan, test, self.scope, rows)
 
     def _unmatched(self, *edges: Edge) -> Unmatched:
-        """The state before the next step, with some ``edges`` that have already left the graph."""
+        """Capture the unmatched rest of the pattern, adding back the already removed ``edges``."""
         old = self.graph
         graph = PatternGraph(
             old.nodes, old.labels, [*edges, *old.edges], old.paths, old.lists, old.predicates
@@ -566,7 +570,7 @@ class PatternSolver:
         if len(starts) <= 1:
             return starts[0] if starts else None
         if any(path.seek and path.rows <= _SINGLE_ROWS for path in starts):
-            # An empty scan may become long while the statement writes, and a lookup does not.
+            # Prefer the lookup to an empty scan, which may grow while the statement writes.
             starts = [path for path in starts if path.seek or path.rows >= 1]
         best = (ranked := sorted(starts, key=self._rows_of))[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
@@ -635,7 +639,9 @@ class PatternSolver:
         return cost + min(onward, self._pooled_cost(start.variable))
 
     def _pooled_cost(self, source: str) -> float:
-        """The most that a search from all sources at once costs; infinite if it cannot answer."""
+        """Bound the cost of one search from all source nodes at once; infinite if not
+        applicable.
+        """
         if len(self.graph.edges) != 1 or not self.context.distinct_ends:
             return inf
         edge = self.graph.edges[0]
@@ -735,13 +741,14 @@ class PatternSolver:
         if not own_keys and self._joins_whole(whole):
             return whole
         if not start.seek:
-            last, _ = below_run(self.plan, p.Extend, p.Project)  # an aggregation may give one row
+            # After an ungrouped aggregation there is one row, so a per-row scan runs only once.
+            last, _ = below_run(self.plan, p.Extend, p.Project)
             return alone if own_keys or not isinstance(last, p.Aggregation) or last.keys else set()
         if start.entity != NODE or start.rows <= _SINGLE_ROWS:
             return set()
         if own_keys:
             return alone
-        # A product tests the other predicates of the node once, and not for each row.
+        # A Cartesian product filters the node's candidates once, rather than for each input row.
         is_filtered = bool(start.implied) or self._kept(start) < start.rows
         # A range scan per row would produce many small chunks.
         is_range = isinstance(start.leaf, p.IndexRange)
@@ -761,7 +768,7 @@ class PatternSolver:
         return _CLEARLY * (once.rows + kept * (_HASHED + rows * share)) < rows * lookup.rows
 
     def _joins_whole(self, names: set[str]) -> bool:
-        """Whether a component is linked to the rows by equalities that no index looks up."""
+        """Whether to hash-join a whole component: it has join keys, and no index can use them."""
         edges = [edge for edge in self.graph.edges if edge.variable in names]
         if not names.isdisjoint(self.bound) or any(e.many or e.searched for e in edges):
             return False
@@ -777,7 +784,7 @@ class PatternSolver:
         return isinstance(plan, p.Argument) and self.bound <= columns_of(self.plan)
 
     def _join(self, names: set[str]) -> None:
-        """Plan nodes and edges with the predicates on these alone, and join them to the rows."""
+        """Plan the nodes and edges ``names`` independently, and join the result to the plan."""
         part, state = PatternSolver(self.context, p.Argument(), {}, self.depth), self._unmatched()
         part.graph, part.names = self.graph.split_off(names), self.names
         part.estimates, part.rechecks = self.estimates, self.rechecks

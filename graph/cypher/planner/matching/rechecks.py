@@ -1,16 +1,18 @@
-"""A predicate that is evaluated early cannot raise an error.
+"""Defers the errors of predicates that are evaluated before their pattern is fully matched.
 
 In ``MATCH (:Payment)<--(o:Order) WHERE o.total / o.items > 1`` the planner may begin with the
-orders. The division then meets orders without a payment, which the statement never asks about. So
-a filter, lookup or join whose predicate can fail is marked ``EARLY``. It keeps a row for which it
-fails, and a lookup or join gives such a row all candidates. When the pattern is complete, a
-``RECHECK`` tests each of these predicates again, in the written order, and raises the error.
+orders. The division then meets orders without a payment, which must not cause an error. So a
+filter, lookup or join whose predicate can raise an error is marked ``EARLY``. After an error, an
+early filter keeps the row, and an early lookup or join pairs it with all candidates. When the
+pattern is complete, a ``RECHECK`` tests each of these predicates again, in the written order, and
+raises the error.
 
 A recheck evaluates nothing until an early step has failed (``operators/deferred_errors.py``).
 
-Such a step also gets the remainder of its pattern (``remainders.py``). A lookup or join uses it to
-give no candidates to a row that cannot match. A step that cannot keep a failed row has only the
-remainder: a search, a scan by dynamic labels, and a lookup by ``row.key``.
+An early step also gets the *remainder*, the unmatched rest of its pattern (``remainders.py``). A
+lookup or join uses it to drop a failed row that cannot match anyway. Some steps cannot keep a
+failed row, and rely on the remainder alone: a path search, a scan by dynamic labels, and a lookup
+by ``row.key``.
 
 Assertions and random predicates are evaluated once, and raise their errors where they stand.
 """
@@ -49,12 +51,13 @@ from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
 __all__ = ["Rechecks"]
 
-# The plan of a remainder may fail in turn. Remainders nest to this depth, which ends the recursion.
+# The plan for the rest of a pattern may itself raise an error, and need another such plan. This is
+# the maximum depth of that recursion.
 _DEPTH_MAX = 3
 
 
 class Rechecks:
-    """Makes the early steps of one pattern, and keeps their rechecks until it is complete."""
+    """Creates the steps of a pattern that defer errors, and the final steps that raise them."""
 
     def __init__(self, context: PlannerContext, outer: Scope) -> None:
         self._context = context
@@ -62,7 +65,7 @@ class Rechecks:
         self._types = {**context.types_of(outer)}
         self._written: list[s.Expression] = []
         self._copies: list[s.Expression] = []
-        # By the identity of each predicate, the step that tests it again.
+        # Maps the ``id()`` of each predicate with deferred errors to the step that tests it again.
         self._pending: dict[int, p.Filter | p.SemiApply] = {}
 
     def add_patterns(self, patterns: Patterns) -> None:
@@ -73,11 +76,11 @@ class Rechecks:
         self._types.setdefault(name, kind)
 
     def add_predicate(self, test: s.Expression, *, is_copy: bool) -> None:
-        """Add the next written predicate. ``is_copy``: a later clause tests it again anyway."""
+        """Record a predicate in written order. ``is_copy`` says that a later clause retests it."""
         (self._copies if is_copy else self._written).append(test)
 
     def filter(self, plan: p.Plan, test: s.Expression, scope: Scope, rows: float) -> p.Plan:
-        """``plan`` with a filter that is expected to leave ``rows``."""
+        """Add a filter to ``plan``, deferring its errors if needed. ``rows`` is its estimate."""
         if not self._is_deferred([test]):
             return p.Filter(*self._context.lift(plan, test, scope), rows=rows)
         step: p.Filter | p.SemiApply
@@ -91,11 +94,11 @@ class Rechecks:
         return replace(step, input=plan, timing=p.Timing.EARLY, rows=rows)
 
     def is_last(self, test: s.Expression) -> bool:
-        """Whether a predicate may raise its own error, if nothing else of the pattern is left."""
+        """Whether the pattern's final predicate may raise errors at once, without a recheck."""
         return self._pending.keys() <= {id(test)} and not self._is_copy(test)
 
     def lookup(self, path: AccessPath, label: str | None, state: Unmatched) -> AccessPath:
-        """The same access path, as an early one if it can fail. Its nodes must have ``label``."""
+        """Make an access path defer its errors, if it can fail. Its nodes must have ``label``."""
         leaf, answered = path.leaf, (*path.consumed, *path.implied)
         if isinstance(leaf, (p.DynamicLabelScan, p.DynamicTypeScan)):
             values = dict(leaf.values if isinstance(leaf, p.DynamicLabelScan) else ()).values()
@@ -130,7 +133,7 @@ class Rechecks:
     def join(
         self, join: p.HashJoin, equalities: list[s.Expression], state: Unmatched
     ) -> p.HashJoin:
-        """The same hash join, as an early one if one of its equalities can fail."""
+        """Make a hash join defer its errors, if one of its equalities can fail."""
         fallible = [test for test in equalities if predicate_can_fail(test, self._types)]
         if not self._is_deferred(self._computed(fallible)):
             return replace(join, remainder=self._field_guard(fallible, state))
@@ -140,14 +143,17 @@ class Rechecks:
         return replace(join, timing=p.Timing.EARLY, remainder=remainder)
 
     def search(self, edge: Edge, state: Unmatched) -> PatternRemainder | None:
-        """The remainder for a path of variable length, if a condition on its steps can fail."""
+        """Return the rest of the pattern after a variable-length edge, if a step test can fail."""
         steps = step_conditions(edge, self._types)
         return steps and self._remainder(state, steps=steps)
 
     def guard(
         self, keys: Iterable[s.Expression], state: Unmatched, labels: s.Expression | None = None
     ) -> PatternRemainder | None:
-        """The remainder for a step without a recheck, if its ``keys`` or ``labels`` can fail."""
+        """Return the rest of the pattern for a step whose ``keys`` or ``labels`` can fail.
+
+        The step has no recheck. It raises an error only if the rest of the pattern has a match.
+        """
         fallible = tuple(key for key in keys if can_fail(key, self._types))
         if not (fallible or labels) or is_random(fallible) or asserts((fallible, labels)):
             return None
@@ -156,20 +162,26 @@ class Rechecks:
     def dynamic_guard(
         self, variable: str, names: s.Expression, state: Unmatched, *values: s.Expression
     ) -> PatternRemainder | None:
-        """The ``guard`` of a step by dynamic labels or types, which also looks up ``values``."""
+        """Like ``guard``, for a step with dynamic labels or types, and the lookup keys
+        ``values``.
+        """
         fallible = [value for value in values if can_fail(value, self._types)]
         state = state.without(
             test
             for test in state.graph.about(variable)
             if named_by(test, s.Variable(variable)) or self._compared_value(test) in fallible
         )
-        if isinstance(names, s.FunctionCall) and names.name == "@names":  # it takes any values
+        # ``@names`` accepts any values, so only its arguments can fail.
+        if isinstance(names, s.FunctionCall) and names.name == "@names":
             return self.guard((*names.arguments, *values), state)
         # An invalid constant name is an error of the pattern itself.
         return self.guard(values, state, names if free_variables(names) else None)
 
     def may_raise(self, test: s.Expression) -> bool:
-        """Whether a step without a recheck may answer a predicate. A copy must never fail."""
+        """Whether a step that raises errors at once may evaluate this predicate.
+
+        A pushed-down copy of a later clause's predicate must never raise an error.
+        """
         return not self._is_copy(test) or not predicate_can_fail(test, self._types)
 
     def completed(self, plan: p.Plan) -> p.Plan:
@@ -196,7 +208,7 @@ class Rechecks:
     ) -> PatternRemainder | None:
         if state.depth >= _DEPTH_MAX:
             return None
-        # An early step may have kept rows that its recheck will reject.
+        # Include the predicates with deferred errors, since the rows may not really satisfy them.
         pending = [test for test in self._written if id(test) in self._pending]
         tests = [Predicate(test, free_variables(test) & state.names) for test in pending]
         for each in state.graph.predicates:
@@ -215,7 +227,7 @@ class Rechecks:
         return any(test is each for each in self._copies)
 
     def _is_deferred(self, tests: list[s.Expression]) -> bool:
-        """Whether a step that evaluates these predicates can fail, and may be repeated."""
+        """Whether to defer the errors of these predicates: one can fail, and all may run twice."""
         if not any(predicate_can_fail(test, self._types) for test in tests):
             return False
         return is_repeatable(tuple(tests))
@@ -234,7 +246,7 @@ class Rechecks:
         return False
 
     def _failing_part(self, test: s.Expression) -> s.Expression:
-        """A predicate that raises the same errors, and passes all rows that ``test`` has passed.
+        """Return the predicate for the recheck of ``test``: a cheaper one with the same errors.
 
         ``n.day > date($day)`` fails for all rows or for none, so its recheck needs no column.
         """
@@ -252,7 +264,9 @@ class Rechecks:
         return None
 
     def _semi_join(self, test: s.Expression, scope: Scope) -> p.SemiApply:
-        """A predicate with its subqueries as one step, which thus meets all of their errors."""
+        """Plan a predicate and its subqueries as one step, which can then catch all their
+        errors.
+        """
         inner, lifted = self._context.lift(p.Argument(), test, scope)
         match inner:
             case p.RollUp(p.Argument(), rows, row, name, "exists"):

@@ -1,7 +1,8 @@
 """Plans the remainder of a pattern (``remainders.py``) for the input rows of a failed step.
 
-Rules may have moved the step, so that its rows lack some columns. A missing node may then be any
-node, and a predicate on a missing value is left out. That can only add matches: no error is lost.
+Rules may have moved the step, so that its rows lack some columns. The plan then lets a missing node
+match any node, and omits predicates on missing values. That can only add matches, so no error is
+wrongly suppressed.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class RemainderPlanner:
         return _result(plan, s.Variable(p.REMAINDER_RESULT))
 
     def failing_walks(self) -> p.Plan:
-        """Gives a row if some walk through a failed step completes a match.
+        """Plan a test of whether some match walks through a step whose condition raises an error.
 
         The plan ignores the length of the walk and all predicates on it, so it lists no paths.
         """
@@ -71,7 +72,8 @@ class RemainderPlanner:
         failing = steps.applied(s.Unary("NOT", _is_accepted(steps)), failure_passes=True)
         hops_max = None if passing.maximum is None else max(passing.maximum - 1, 0)
         before, after = self._context.fresh("n"), self._context.fresh("n")
-        # The middle part is the first failed step, as seen from the end that the rows have.
+        # Split the walk in three. The middle is the first step with an error, counted from the end
+        # node that the input rows bind.
         clean, is_forwards = steps.applied(failure_passes=False), passing.left in self._scope
         left = self._part(clean if is_forwards else passing, (passing.left, before), 0, hops_max)
         middle = self._part(failing, (before, after), 1, 1)
@@ -80,7 +82,7 @@ class RemainderPlanner:
         left.clause, middle.clause, right.clause = -1, -2, -3
         is_undirected = passing.direction is s.Direction.BOTH and passing.group is None
         if is_undirected and passing.mode is not s.PathMode.WALK:
-            # But the walk must not leave a dead end over the failed step itself.
+            # But the walk must not turn back over the failed relationship, as at a dead end.
             middle.clause = right.clause if is_forwards else left.clause
         graph = self._graph([left, middle, right])
         plan = self._solved(graph, self._input, self._scope)
@@ -113,7 +115,7 @@ class RemainderPlanner:
         places = call("range", s.Literal(0), s.Binary("-", length, s.Literal(1)))
         each = s.Quantifier("all", at.name, places, test)
         plan = self._solved(graph, self._input, self._scope)
-        # A projection stays above all filters, whereas a rule might move another filter.
+        # Use a projection for the test, because a rule might move a filter below other filters.
         return _result(plan, s.Case(None, ((each, length),), s.Literal(0)))
 
     def _part(self, edge: Edge, ends: tuple[str, str], least: int, most: int | None) -> Edge:

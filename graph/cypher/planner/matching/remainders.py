@@ -1,9 +1,9 @@
 """Records the part of a pattern that is still unmatched at a step that can fail.
 
-A recheck above the pattern (``rechecks.py``) needs the failed row. But a search keeps no paths, and
-a lookup without a key has no row to give. Such a step carries the *remainder* of its pattern. After
-an error, the step tests whether the remainder has a match. If not, no result depends on the failed
-value, and the step drops it.
+A recheck after the pattern (``rechecks.py``) needs the row that caused the error. Some steps cannot
+produce that row: a search keeps no paths, and a lookup finds nothing if its key cannot be computed.
+Such a step carries the *remainder* of its pattern instead. After an error, the step tests whether
+the remainder has a match. If not, no result depends on the failed value, and the step drops it.
 
 The remainder is planned only after an error (``remainder_plans.py``), and no rule looks into it.
 """
@@ -39,7 +39,7 @@ STEP_TYPES = {p.EDGE: RELATIONSHIP, p.FROM: NODE, p.STEP: NODE}
 
 
 def on_error(test: s.Expression, *, passes: bool) -> s.Expression:
-    """A predicate that cannot fail: it gives ``passes`` for the rows for which ``test`` fails."""
+    """Wrap a predicate so that it evaluates to ``passes`` instead of raising an error."""
     return s.Fallback(test, s.Literal(passes), is_predicate=True)
 
 
@@ -56,7 +56,7 @@ class StepConditions(NamedTuple):
     others: list[s.Expression]
 
     def applied(self, *more: s.Expression, failure_passes: bool) -> Edge:
-        """The edge with all conditions, in a form that accepts or rejects a failed step."""
+        """Return the edge with all conditions. An error in one counts as ``failure_passes``."""
         caught = [on_error(test, passes=failure_passes) for test in self.fallible]
         test = all_of([*caught, *self.others, *more])
         if self.edge.group is None:
@@ -75,7 +75,8 @@ def step_conditions(edge: Edge, types: Types) -> StepConditions | None:
         tests, types = [*conjuncts(edge.test)], {**types, **STEP_TYPES}
     else:
         return None
-    # In a group, a comparison with a constant stays as it is, so that an index can answer it.
+    # In a quantified path, a comparison with a constant is not wrapped, so that it can use an
+    # index.
     fallible = [t for t in tests if predicate_can_fail(t, types, by_row=group is not None)]
     fallible = [test for test in fallible if not has_pattern(test)]
     reads_path = free_variables(tuple(fallible)) & {p.WALKED, p.WEIGHT}
@@ -113,8 +114,8 @@ class Unmatched(NamedTuple):
 class PatternRemainder(p.Remainder):
     """The unmatched part of a pattern, with the expressions of the step that can fail.
 
-    A search has ``steps``. A step without a recheck has the ``keys`` that it computes for each
-    input row, and the ``labels`` expression that must give valid names.
+    For a path search, ``steps`` are the conditions on each hop. For a step without a recheck,
+    ``keys`` are the values that it computes per input row, and ``labels`` gives its dynamic labels.
     """
 
     __slots__ = ("_context", "keys", "labels", "steps", "unmatched")
@@ -130,7 +131,8 @@ class PatternRemainder(p.Remainder):
     ) -> None:
         self.unmatched, self.steps, self.keys, self.labels = unmatched, steps, keys, labels
         self._context = copy(context)
-        del self._context.statistics  # they refer to a root, which a cached plan must not keep
+        # Statistics refer to a graph snapshot, which a cached plan must not keep alive.
+        del self._context.statistics
 
     def context(self, statistics: Statistics) -> PlannerContext:
         """A context that continues the planning with current statistics."""

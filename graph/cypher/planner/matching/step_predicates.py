@@ -4,13 +4,15 @@ With ``WHERE all(r IN relationships(p) WHERE r.open)`` no trail is followed beyo
 that fails. And the predicate no longer needs the path, so ``rules/paths/`` may apply. In the same
 way ``WHERE length(p) <= $depth`` ends the trails, since a pattern's bounds cannot be parameters.
 
-``all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)`` fails for every path of which a part
-fails. So each new step is tested with the one before it. The list may hold the relationships or the
-nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way,
-and a total predicate on ``nodes(p)[1..-1]`` at each node from which the path goes on.
+If ``all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)`` is false for a part of a path, it
+is false for the whole path. So each new step is compared with the previous one. The list ``s`` may
+hold the path's relationships or nodes, or a value of each. Likewise, ``allReduce`` is tested on the
+path so far. A predicate on ``nodes(p)[1..-1]`` that cannot raise an error is tested at each node
+from which the path continues.
 
-The original predicate is removed only if the step tests are equivalent to it, as they are for the
-pairs of one repeated step. It stays if it can fail, since only a matching path may raise an error.
+The original predicate is removed only if the step tests are equivalent to it. That holds for tests
+of consecutive pairs if the path is a single repeated step. A predicate that can raise an error
+stays, since only a matching path may raise it.
 """
 
 from __future__ import annotations
@@ -36,8 +38,8 @@ from rayft.graph.cypher.syntax.variables import (
 )
 
 __all__ = ["length_bound", "move_into_steps", "of_each_element", "prune_while_growing"]
-# For each list along a path: the columns of two consecutive elements, and how many more elements it
-# has than the path has relationships.
+# Maps a list such as ``nodes(p)`` to the step columns for two consecutive elements, and to its size
+# minus the path's length (1 for nodes, 0 for relationships).
 _Lists = dict[s.Expression, tuple[tuple[str, str], int]]
 _Elements = dict[s.Expression, tuple[str, set[str], list[str]]]
 _RELATIONSHIPS, _NODES = ((PREVIOUS, EDGE), 0), ((FROM, STEP), 1)
@@ -121,7 +123,7 @@ def _elements(graph: PatternGraph, edge: Edge, repeated: set[str]) -> _Elements:
     found: _Elements = {s.Variable(name): (own[name], {edge.variable}, []) for name in own if name}
     for name, path in paths.items():
         parts = repeated.intersection(steps := path.relationships)
-        # A step has the node at its right end.
+        # Pair each single-hop relationship with the node to its right.
         singles = {step: path.nodes[at] for at, step in enumerate(steps, 1) if step not in parts}
         found[call("relationships", s.Variable(name))] = EDGE, parts, [*singles]
         found[call("nodes", s.Variable(name))] = STEP, parts, [path.nodes[0], *singles.values()]
@@ -170,7 +172,7 @@ def _inner_tests(
         ) if any(lists.get(nodes) == _NODES for lists in paths):
             found = rename_variables(test.predicate, {name: column})
             found = s.Binary("OR", s.Binary("=", s.Variable(column), s.Variable(end)), found)
-            # A predicate that can fail may also be costly.
+            # Do not copy a predicate that can fail, because it may also be expensive.
             return [] if predicate_can_fail(found, _TYPES, by_row=True) else [found]
     return []
 
@@ -200,7 +202,7 @@ def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
         if not isinstance(node, s.Index) or (listed := _source(node.subject)) not in lists:
             return None
         (index, shift), (columns, extra) = _shifted(node.index), lists[listed]
-        # The range goes from the first pair to the last one.
+        # The range must cover exactly the consecutive pairs of the list, from first to last.
         if index != s.Variable(name) or low + shift not in (0, 1) or more + high - low != extra - 2:
             return None
         each, column = node.subject, columns[low + shift]
@@ -230,7 +232,7 @@ def _source(listed: s.Expression) -> s.Expression:
 
 
 def _beyond_length(size: s.Expression, lists: _Lists) -> int | None:
-    """By how much a value exceeds the length of the path, if that is known."""
+    """Return ``size`` minus the path's length, such as 1 for ``size(nodes(p))``, if known."""
     match size:
         case s.FunctionCall("length", (path,)) if call("nodes", path) in lists:
             return 0
