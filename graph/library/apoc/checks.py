@@ -105,7 +105,7 @@ def _encoded(text: str, config: dict[str, Any] | None) -> bytes:
         raise ValueError(f"the charset `{charset}` is not known.") from None
 
 
-# A small value can unpack to a thousand times its size.
+# The limit on decompressed data, since a value can expand to a thousand times its size.
 _UNPACKED_BYTES_MAX = 64 * 1024 * 1024
 _WINDOWS = {"GZIP": 31, "DEFLATE": 15, "NONE": None}
 

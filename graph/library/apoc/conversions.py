@@ -113,7 +113,7 @@ def _node_json(context: Context, node: Any) -> dict[str, Any]:
 
 def _relationship_json(context: Context, value: Any) -> dict[str, Any]:
     label: str | None
-    if isinstance(value, Relationship):  # a virtual one, or a deleted one in a trigger
+    if isinstance(value, Relationship):  # a virtual relationship, or a deleted one in a trigger
         label, ids = value.type, (value.start, value.end)
     else:
         own = np.array([value.id], dtype=np.int64)
@@ -217,7 +217,7 @@ def _at(value: Any, path: str | None) -> Any:
 
 
 def _checked(value: Any) -> Any:
-    """A value read from JSON; integers beyond 64 bits are floats."""
+    """Convert the integers in a parsed JSON value to floats if they exceed 64 bits."""
     if type(value) is int and value not in _INTEGERS:
         return float(value)
     if type(value) is list:

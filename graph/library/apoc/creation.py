@@ -100,7 +100,10 @@ def set_labels(call: Call, chosen: Any, labels: Names) -> Iterator[Any]:
 
 
 def _nodes(call: Call, chosen: Any) -> Iterator[Any]:
-    """Resolve nodes without reading the graph for references, so that writes are batched."""
+    """Resolve an argument to nodes, and read the graph only for those given as ids.
+
+    Reading the graph applies the pending writes, which would prevent their batching.
+    """
     return nodes_of(_Later(call), chosen)
 
 
@@ -163,7 +166,7 @@ for _what, _argument, _column, _choose in (
     )(_remover(_choose))
 
 
-# ----------------------------------------------------------------------------- stand-ins
+# ----------------------------------------------------------------------------- virtual entities
 
 
 def _id(context: Context) -> int:

@@ -64,7 +64,7 @@ def _whole(value: int, unit: int) -> int:
 
 
 def _zone(name: str | None) -> native.tzinfo:
-    """A zone by name or offset; one without a name is UTC."""
+    """Parse a time zone name or offset. An empty or missing name means UTC."""
     if not name or name in ("UTC", "GMT", "Z"):
         return UTC
     return parse_zone(name.removeprefix("GMT").removeprefix("UTC") or "Z")

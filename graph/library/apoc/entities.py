@@ -144,7 +144,7 @@ for _name, _way, _text in (
 
 
 def _joined(types: Any) -> str:
-    """Join a list of relationship types into one filter string. A string is returned as it is."""
+    """Join relationship types into a filter such as ``A|B``. A string is returned unchanged."""
     names = types if isinstance(types, list) or type(types) is tuple else [types or ""]
     if not all(isinstance(name, str) for name in names):
         raise ValueError("types must be a String or a List of Strings.")

@@ -183,7 +183,11 @@ def _in_cell(context: Context, value: Any) -> Any:
 
 @dataclass(frozen=True, slots=True)
 class _ApocCsvWriter:
-    """Writes APOC's CSV. With ``marks_nulls``, only null is an empty cell without quotes."""
+    """Writes CSV in APOC's format.
+
+    With ``marks_nulls``, null is an unquoted empty cell, and an empty string is quoted unless
+    quoting is off.
+    """
 
     context: Context
     delimiter: str

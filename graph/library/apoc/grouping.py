@@ -112,7 +112,7 @@ def group(
 def _node_groups(
     call: Call, labels: Sequence[str], keys: Sequence[str]
 ) -> tuple[list[_EntityGroup], dict[int, list[int]]]:
-    """The groups, and to which of them each node belongs."""
+    """Group nodes by label and property values. Also map each node id to its group indexes."""
     root = call.root
     groups: dict[Any, tuple[int, _EntityGroup]] = {}
     places: dict[int, list[int]] = {}
@@ -138,7 +138,7 @@ def _node_groups(
 def _link_groups(
     call: Call, places: dict[int, list[int]], config: Map
 ) -> dict[tuple[int, str, int], _EntityGroup]:
-    """Relationships between members, by the groups of their ends and their type."""
+    """Group the relationships between grouped nodes by (source group, type, target group)."""
     root = call.root
     groups: dict[tuple[int, str, int], _EntityGroup] = {}
     types = config.get("includeRels") or None

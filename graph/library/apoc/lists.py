@@ -51,7 +51,7 @@ _ONE_LEVEL, _ALL_LEVELS = 1, 200
 
 
 def _distinct(items: List) -> dict[Any, Any]:
-    """The first element of a list with each identity, keyed by that identity."""
+    """Deduplicate a list, as a map from each equality key to its first element."""
     found: dict[Any, Any] = {}
     for item in items:
         found.setdefault(identity(item), item)
@@ -63,7 +63,7 @@ def _keys(items: List) -> set[Any]:
 
 
 def _lacking(items: List, others: List) -> list[Any]:
-    """The elements of a plain list that another one lacks."""
+    """The elements of ``items`` that are not in ``others``, by Python's equality."""
     return [*itertools.filterfalse({*others}.__contains__, items)]
 
 
@@ -86,7 +86,7 @@ def total(coll: List) -> float | None:
 LISTS.function(
     "apoc.coll.avg(coll :: LIST<INTEGER | FLOAT>) :: FLOAT",
     "The average of numbers.",
-    vector=PlainLists(average, (Kind.INT,)),  # an exact sum of floats may fail
+    vector=PlainLists(average, (Kind.INT,)),  # integers only: ``fsum`` of floats can raise
 )(average)
 LISTS.function(
     "apoc.coll.sum(coll :: LIST<INTEGER | FLOAT>) :: FLOAT",
@@ -726,7 +726,7 @@ def ordered_by_many(coll: List, names: List | None, limit: int, skip: int) -> li
     return found if limit == -1 else found[:limit]
 
 
-# ----------------------------------------------------------------------------- chance
+# ----------------------------------------------------------------------------- random selection
 
 
 @LISTS.function(

@@ -1,7 +1,8 @@
 """``apoc.lock`` and ``apoc.atomic``: explicit locks and atomic updates.
 
 Every write locks its node or relationship, and a statement that had to wait for a lock runs again
-on the newer state. So a lock is a write that changes nothing, and an atomic change is a plain one.
+on the newer state. So an explicit lock is implemented as a write that changes nothing, and an
+atomic update as an ordinary write.
 """
 
 from __future__ import annotations

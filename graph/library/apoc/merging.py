@@ -1,8 +1,8 @@
 """``apoc.merge``: MERGE with dynamic labels, types and properties.
 
-Rows run one after another, and each finds what those before it created. Nodes are looked for by
-*kinds*: the labels and keys that a row names. A kind remembers the nodes that it has found and
-made; without an index it reads the nodes of its rarest label once for all rows.
+Rows run one after another, and each finds what those before it created. Each combination of labels
+and property keys (a *kind*) has a lookup table, which caches the nodes found and created so far.
+Without an index, the table is filled once for all rows, by a scan of the rarest label.
 """
 
 from __future__ import annotations
@@ -71,10 +71,11 @@ class _NodesByKey:
                 self._known.setdefault(key, []).append(id)
 
     def find(self, properties: Map) -> list[int]:
-        """The nodes with these values, ascending."""
+        """Return the ids of the nodes with these property values, in ascending order."""
         key = _key({name: properties[name] for name in self.keys})
         if key not in self._known and self._index is not None:
-            # Nodes that this call has created are already cached, even if they are not applied yet.
+            # Pending writes need not be applied first: the nodes that this call has created are
+            # already in the table.
             root = self._call.root
             label, keys = self._index
             index = root.range_index(NODE, label, keys)
@@ -116,7 +117,8 @@ def _merge_node(
     if not identity:
         raise ValueError("you need to supply at least one identifying property for a merge")
     _refuse_unequal(identity, "a node")
-    # The tables are grouped by their first label, so a new node is offered to few of them.
+    # The lookup tables are grouped by their first label, so a new node is checked against few
+    # tables.
     kinds: dict[tuple[str, ...], dict[Any, _NodesByKey]] = call.memo.setdefault("kinds", {})
     keys: set[str] = call.memo.setdefault("keys", set())
     place, alike = (names, tuple(sorted(identity))), kinds.setdefault(names[:1], {})
@@ -173,7 +175,10 @@ def _merge_relationship(
 
 
 def _between(call: Call, source: Any, type: str, held: Map, target: Any) -> list[int]:
-    """The relationships that a row finds. Pending writes are applied only if they may matter."""
+    """Find the relationships of ``type`` between two nodes that have the properties ``held``.
+
+    Pending writes are applied first only if an earlier row had the same nodes and type.
+    """
     asked, place = call.memo.setdefault("asked", set()), (source.id, type, target.id)
     root = call.changes.root if place in asked else call.root
     asked.add(place)

@@ -53,10 +53,11 @@ class _NameFilter:
 
 
 def _graph(call: Call, config: Config) -> Iterator[Any]:
-    """A node for each label and a relationship for each way in which types join them.
+    """Build a virtual graph with a node per label and a relationship per (label, type, label).
 
-    ``out`` counts relationships of the type that begin at the one label, ``in`` those that end at
-    the other, and ``count`` all of the type. Ids are negative: nothing of it is stored.
+    On each relationship, ``out`` counts those of the type that start at the source label, ``in``
+    those that end at the target label, and ``count`` all of the type. Ids are negative, since
+    nothing is stored.
     """
     root, choice = call.root, _NameFilter(config)
     found = survey(root, call.budget, properties=False)
@@ -79,7 +80,7 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
 
 
 def _ends(found: Survey) -> tuple[Counter[tuple[str, str]], Counter[tuple[str, str]]]:
-    """(label, type) -> how many relationships begin, and how many end, at such nodes."""
+    """Count the outgoing and the incoming relationships for each (node label, type) pair."""
     leaving: Counter[tuple[str, str]] = Counter()
     entering: Counter[tuple[str, str]] = Counter()
     for (name, source, target), group in found.connections.items():

@@ -42,7 +42,7 @@ def _paths(call: Call, start: Any, config: Config, **fixed: Any) -> Iterator[Pat
 def _nodes(
     call: Call, start: Any, config: Config, *, with_lengths: bool = False
 ) -> Iterator[tuple[IntArray, IntArray]]:
-    """The nodes that an expansion reaches, each once, and perhaps their distances."""
+    """Yield batches of the distinct nodes reached, with their distances if ``with_lengths``."""
     wanted = _expansion(call, {**(config or {}), "uniqueness": "NODE_GLOBAL"})
     return expanded_nodes(call, list(nodes_of(call.root, start)), wanted, with_lengths=with_lengths)
 
@@ -116,7 +116,7 @@ def subgraph_all(call: Call, start: Any, config: Config) -> Iterator[Any]:
 
 
 def between(root: GraphReads, nodes: Sequence[Any]) -> list[int]:
-    """The relationships between some nodes, ascending."""
+    """The ids of the relationships that have both ends in ``nodes``, in ascending order."""
     ids = distinct(ids_of(nodes))
     if not len(ids):
         return []

@@ -1,9 +1,9 @@
 """``apoc.periodic.iterate`` and ``apoc.periodic.commit``: statements that commit in batches.
 
-Such a call may stand anywhere among the clauses of a statement. ``with_call_pieces`` makes a piece
-of its own of it (``rules/transaction_pieces.py``). For each row that reaches the piece, ``unfold``
-writes the call as the ``CALL { ... } IN TRANSACTIONS`` that it means, now that its arguments are
-known::
+Such a call may stand anywhere among the clauses of a statement. ``with_call_pieces`` turns the call
+into a separately executed piece of the statement (``rules/transaction_pieces.py``). For each row
+that reaches the piece, ``unfold`` writes the call as the ``CALL { ... } IN TRANSACTIONS`` that it
+means, now that its arguments are known::
 
     CALL apoc.periodic.iterate('MATCH (n) RETURN n', 'SET n.x = 1', {batchSize: 500}) YIELD total
 
@@ -66,7 +66,7 @@ PERIODIC = Namespace()
 SUMMARIES = Namespace()
 ITERATE, COMMIT = "apoc.periodic.iterate", "apoc.periodic.commit"
 ITERATE_OF_MEMGRAPH, DELETE = "periodic.iterate", "periodic.delete"
-# The name prefixes of the input and output columns of a call's piece.
+# The name prefixes of the hidden columns that hold a periodic call's arguments and outcome.
 _ARGUMENTS, _OUTCOME = "@arguments", "@outcome"
 _UPDATES: Final = "@updates"
 _SIZE = 10_000
@@ -75,21 +75,21 @@ _ROUNDS_MAX = LIST_ELEMENTS_MAX
 
 @dataclass(frozen=True, slots=True)
 class Unfolded:
-    """The query that a periodic call expands to. A 0 in the column ``until_zero`` ends it."""
+    """The batched query that an ``apoc.periodic`` call expands to.
+
+    If ``until_zero`` names a column, batches repeat until one returns 0 in that column.
+    """
 
     query: Query
     parameters: dict[str, Any]
     until_zero: str | None = None
 
 
-# Gives the names of the columns of a query.
-
-
 class StatementReader(NamedTuple):
-    """How the engine reads the statements in a call."""
+    """The engine's settings for parsing and analysing the statements in a periodic call."""
 
-    columns_of: Callable[[Query], tuple[str, ...]]
-    memgraph: bool  # whether they have Memgraph's meaning
+    columns_of: Callable[[Query], tuple[str, ...]]  # returns the column names of a query
+    memgraph: bool  # whether the statements have Memgraph's semantics
 
 
 def _is_periodic(clause: Clause) -> TypeGuard[CallProcedure]:
@@ -103,7 +103,7 @@ def has_periodic_call(statement: Any) -> bool:
 
 
 def with_call_pieces(statement: Query) -> Query:
-    """The statement with three clauses for each call that commits in batches.
+    """Replace each ``apoc.periodic`` call in a statement by three clauses.
 
     The first computes a list of the procedure's name and arguments. The second is a subquery in
     transactions that is planned but never run: ``BatchedStatement`` puts the outcome of the batches
@@ -131,7 +131,7 @@ def with_call_pieces(statement: Query) -> Query:
             ),
             replace(call, name=f"@{call.name}", arguments=(Variable(outcome),), yields=yields),
         )
-        if len(part.clauses) == 1:  # the call alone returns what it yields
+        if len(part.clauses) == 1:  # a standalone CALL implicitly returns its columns
             items = tuple(ProjectionItem(Variable(name), name, True) for _, name in yields)
             clauses.append(Return(Projection(items, False, False, (), None, None)))
     return replace(statement, parts=(SingleQuery(tuple(clauses)),))
@@ -142,7 +142,10 @@ def _projection(value: Expression, name: str) -> Projection:
 
 
 def call_columns(piece: tuple[Clause, ...]) -> tuple[str, str] | None:
-    """The columns of the arguments and of the outcome, if these clauses are the piece of a call."""
+    """Recognise the placeholder subquery that ``with_call_pieces`` made for a periodic call.
+
+    Returns the names of its arguments column and outcome column, or None for other clauses.
+    """
     if len(piece) == 1 and isinstance(piece[0], CallSubquery) and piece[0].imports:
         name = piece[0].imports[0].name
         if name.startswith(_ARGUMENTS):
@@ -151,7 +154,9 @@ def call_columns(piece: tuple[Clause, ...]) -> tuple[str, str] | None:
 
 
 def unfold(call: Sequence[Any], reader: StatementReader) -> Unfolded:
-    """Expand a call to its statement, which returns one list for the summary procedure.
+    """Expand a periodic call into a ``CALL { ... } IN TRANSACTIONS`` query.
+
+    The query returns one list of batch outcomes, from which the call's columns are computed.
 
     Args:
         call: the name of the procedure, then its arguments.
@@ -192,7 +197,7 @@ _Made = tuple[tuple[Clause, ...], Mapping[str, Any], str | None]
 
 def _iterate(reader: StatementReader, outer: Any, action: Any, config: Any = None) -> _Made:
     given = _map(config, "config")
-    size = given.get("batchSize", given.get("batch_size", _SIZE))  # the latter is Memgraph's
+    size = given.get("batchSize", given.get("batch_size", _SIZE))  # Memgraph says batch_size
     if type(size) is not int or size < 1:
         raise failure("batchSize parameter must be > 0")
     source = _query(outer, reader.memgraph)
@@ -274,7 +279,7 @@ def _without_rows(query: Query) -> Query:
 
 
 def _with_variables(tree: Any, names: frozenset[str]) -> Any:
-    """Replace the named parameters by variables, since a statement may use either form."""
+    """Replace each ``$name`` in ``names`` by the variable ``name``. APOC accepts both forms."""
     if isinstance(tree, Parameter) and tree.name in names:
         return Variable(tree.name, position=tree.position)
     if isinstance(tree, tuple):
@@ -288,7 +293,7 @@ def _with_variables(tree: Any, names: frozenset[str]) -> Any:
     return replace(tree, **changes) if changes else tree
 
 
-# ----------------------------------------------------------------------------- what is told
+# ----------------------------------------------------------------------------- results
 
 _COUNTED = (
     "nodes_created",

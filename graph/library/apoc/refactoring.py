@@ -24,7 +24,7 @@ Map = Mapping[str, Any]
 _PAGE = 4_096
 
 
-# ----------------------------------------------------------------------------- one value of two
+# ----------------------------------------------------------------------------- merging properties
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +91,7 @@ def _true(value: Any) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _RelationshipCopy:
-    """A relationship as it was read."""
+    """A copy of a relationship's data, which stays usable after the relationship is deleted."""
 
     id: int
     type: str
@@ -155,7 +155,7 @@ def _merge_into(
         return
     properties, labels = root.node_properties(other.id), root.labels_of(other.id)
     links = attached_links(root, other)
-    # The merged node is deleted first, or its values could violate a uniqueness constraint.
+    # Delete ``other`` before its values are copied, or they could violate a uniqueness constraint.
     call.changes.delete([other])
     for link in links:
         if link.source == link.target and not options.new_loops:
@@ -174,7 +174,8 @@ def _merge_into(
 def _merge_alike(call: Call, node: NodeRef, options: MergeOptions, loops: set[int]) -> None:
     """Merge a node's relationships that have the same type and ends into one."""
     groups: dict[Any, list[_RelationshipCopy]] = {}
-    for link in reversed(attached_links(call.changes.root, node)):  # the newest stays
+    # Newest first, because each group is merged into its first relationship.
+    for link in reversed(attached_links(call.changes.root, node)):
         if link.id not in loops:
             groups.setdefault((link.type, link.source, link.target), []).append(link)
     for (_, source, target), links in groups.items():
@@ -286,7 +287,7 @@ def clone_nodes(call: Call, nodes: Any, whole: bool, skipped: Any) -> Iterator[A
         try:
             copied = _copy(call, node, skipped or ())
             call.changes.flush()
-        except GraphError as error:  # a copy that a constraint forbids
+        except GraphError as error:  # the copy violates a constraint
             yield node.id, None, str(error.message)
             continue
         for link in attached_links(call.changes.root, node) if whole else ():
@@ -476,7 +477,10 @@ def categorize(
 def _holding(
     call: Call, root: GraphReads, chosen: Any, key: str | None, label: str | None = None
 ) -> Iterator[tuple[int, Any]]:
-    """The nodes with a label and a property, restricted to ``chosen`` if that is given."""
+    """Yield (id, value) for the nodes with ``label`` and the property ``key``.
+
+    None disables either filter. If ``chosen`` is not empty, only those nodes are considered.
+    """
     if chosen:
         pages: Iterator[Any] = iter([ids_of(nodes_of(root, chosen))])
     else:

@@ -1,7 +1,7 @@
 """``apoc.schema``: indexes and constraints on nodes, and the values in them.
 
-langchain-neo4j asks for the indexes to learn how many values an indexed property has, and so what
-it can afford to read.
+langchain-neo4j asks for the indexes to learn how many values an indexed property has, and thus
+whether listing all of them is affordable.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def indexes(call: Call, config: Any) -> Iterator[Any]:
     "The different values of an indexed property.",
 )
 def distinct_values(call: Call, label: str, key: str) -> Iterator[Any]:
-    """Yield the distinct values of an indexed property. It needs an index on it."""
+    """Yield the distinct values of a node property. Fails if the property has no index."""
     root = call.root
     if not any(
         (info.entity, info.label, info.properties) == (NODE, label, (key,))

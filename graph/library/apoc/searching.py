@@ -23,7 +23,7 @@ _REDUCED = "(id :: INTEGER, labels :: LIST<STRING>, values :: MAP)"
 def _found(
     call: Call, wanted: Any, operator: str, value: str | None
 ) -> Iterator[tuple[NodeRef, str, str, Any]]:
-    """Nodes with the label and the key by which they were found, and the value."""
+    """Yield (node, label, property key, stored value) for each match of the search."""
     given = json.loads(wanted) if isinstance(wanted, str) else wanted
     if not isinstance(given, dict):
         raise ValueError("labels and properties are needed: {Person: ['name', 'nick']}.")

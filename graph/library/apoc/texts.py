@@ -34,7 +34,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["TEXTS", "camel_case"]
 
 TEXTS = Namespace()
-# Comparing two strings letter by letter takes as many steps as the product of their lengths.
+# The limit on the product of two strings' lengths, which is the cost of their edit distance.
 _STEPS_MAX = 100_000_000
 _STEPS_CHECKED = 20_000
 
@@ -112,7 +112,7 @@ def _split(text: str, pattern: JavaPattern, limit: int, check: Callable[[], None
     """Split a text at a pattern as Java does, which drops some empty parts.
 
     An empty match at the beginning gives no part, and without a limit the empty parts at the end
-    go.
+    are dropped.
     """
     parts: list[str] = []
     at = 0
@@ -402,7 +402,7 @@ def hex_char_at(text: str, index: int | None) -> str | None:
     return None if found is None else hex_value(found)
 
 
-# ----------------------------------------------------------------------------- likeness
+# ----------------------------------------------------------------------------- similarity
 
 
 def _levenshtein(context: Context, first: str, second: str) -> int:

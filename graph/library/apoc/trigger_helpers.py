@@ -16,7 +16,7 @@ __all__ = ["TRIGGER_HELPERS"]
 
 TRIGGER_HELPERS = Namespace()
 
-Entries = dict[str, Any]  # by label, lists of nodes; or by key, lists of changes
+Entries = dict[str, Any]  # maps labels to lists of nodes, or property keys to lists of changes
 
 
 @TRIGGER_HELPERS.function(
@@ -55,7 +55,7 @@ def properties_by_key(entries: Entries | None, key: str) -> list[Any]:
     "A virtual node with the labels and properties that a node has lost.",
 )
 def to_node(node: Node | NodeRef, labels: Entries, properties: Entries) -> Node:
-    if isinstance(node, Node):  # a deleted one has lost all that it had
+    if isinstance(node, Node):  # a deleted node has lost all of its labels and properties
         return node
     lost = tuple(name for name, nodes in labels.items() if any(n.id == node.id for n in nodes))
     return Node(node.id, lost, _lost_properties(properties, "node", node.id))

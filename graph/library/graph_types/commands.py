@@ -69,7 +69,10 @@ def graph_type_write_set(command: SchemaCommand, schema: Schema, allows_nested: 
 def dependent_constraint(
     kind: str, entity: str, label: str, keys: tuple[str, ...] = (), type: str = ""
 ) -> ConstraintInfo:
-    """A constraint of an element type. Two that exclude each other get the same name."""
+    """Build a constraint that belongs to an element type of the graph type.
+
+    Mutually exclusive constraints, such as two types for one property, get the same name.
+    """
     identity = ascii((kind, entity, label, keys, type if kind == IMPLIED else ""))
     name = f"constraint_{hashlib.sha256(identity.encode()).hexdigest()[:16]}"
     return ConstraintInfo(name, kind, entity, label, keys, type, is_dependent=True)
@@ -93,7 +96,7 @@ def _constraints_of(element: ElementType) -> list[ConstraintInfo]:
 
 
 def _property_rules(key: str, wanted: ValueType) -> Iterator[tuple[str, str]]:
-    """Yield the kind and the stored types of each constraint that a property's type stands for."""
+    """Translate a declared property type to constraints, as (kind, allowed types) pairs."""
     is_required = wanted.alternatives[0].not_null
     nullable = ValueType(tuple(replace(one, not_null=False) for one in wanted.alternatives))
     if is_required:
@@ -111,7 +114,7 @@ def _property_rules(key: str, wanted: ValueType) -> Iterator[tuple[str, str]]:
 
 
 def _existing(schema: Schema, entity: str, label: str) -> list[ConstraintInfo]:
-    """The constraints of an element type that must exist."""
+    """Return the constraints of an element type. Raises ``SchemaError`` if it does not exist."""
     if found := schema.element_type(entity, label):
         return found
     known = [name for name in schema.declared_names(entity) if schema.element_type(entity, name)]
@@ -131,7 +134,7 @@ def _check_references(body: GraphTypeBody, kept: Schema) -> None:
 
 
 def _replaced(action: str, body: GraphTypeBody, schema: Schema) -> list[ConstraintInfo]:
-    """The present constraints whose place the command's body takes."""
+    """Return the existing constraints that a SET, ALTER or ADD command replaces."""
     if action == "set":
         return [rule for rule in schema.constraints.values() if rule != CLOSED_SCHEMA]
     if action == "alter":
@@ -158,7 +161,8 @@ def _write_difference(
             del obsolete[unnamed]
         else:
             new.append(spec)
-    for spec in sorted(obsolete, key=lambda one: not one.is_dependent):  # the faster order
+    # Dropping the constraints of element types first is faster.
+    for spec in sorted(obsolete, key=lambda one: not one.is_dependent):
         out.drop_constraint(obsolete[spec])
     for spec in new:
         names.add(name := spec.name or free_name(spec, schema, names))

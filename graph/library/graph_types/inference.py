@@ -1,7 +1,7 @@
-"""``db.schema.graphType()``: a graph type that the present data satisfies, also as a closed one.
+"""``db.schema.graphType()``: infers a graph type that the data satisfies, even when closed.
 
-The result is made from the counters of a survey, so it covers all entities and not a sample. It
-includes the present constraints, because ALTER CURRENT GRAPH TYPE SET would otherwise drop them.
+The result comes from the exact counts of ``graph_schema.py``, not from a sample. It includes the
+existing constraints, because ALTER CURRENT GRAPH TYPE SET would otherwise drop them.
 """
 
 from __future__ import annotations
@@ -63,7 +63,8 @@ def _node_rules(found: Survey, present: list[ConstraintInfo]) -> Iterator[Constr
             for labels in label_sets[label]
         )
 
-    # Of two labels on the same nodes, the one that was used first identifies them.
+    # If two labels are on exactly the same nodes, the older one becomes the identifying label of
+    # the element type, and the newer one is implied.
     for label in sorted(found.labels, key=lambda name: found.labels[name].count)[::-1]:
         if label in companions and label not in identifying and is_covered(label):
             implied.add(label)
@@ -102,7 +103,7 @@ def _property_rules(entity: str, name: str, group: SchemaGroup) -> Iterator[Cons
 
 
 def _union(types: Iterable[str]) -> str:
-    """The type that covers all given ones; empty if no constraint can name it."""
+    """The union of the given types, or an empty string if no constraint can express it."""
     names = set(types)
     if ANY_LIST in names:
         names = {name for name in names if not name.startswith("LIST")} | {ANY_LIST}

@@ -43,7 +43,7 @@ def specification(rules: Sequence[ConstraintInfo]) -> str:
 
 
 def graph_type_statements(root: GraphReads) -> list[str]:
-    """The statements that recreate a graph type after those of CREATE CONSTRAINT."""
+    """The statements that recreate a graph type. They run after all CREATE CONSTRAINTs."""
     batches: list[list[str]] = []
     size = CHARS_MAX
     for text in element_types(root.constraints()):
@@ -58,7 +58,7 @@ def graph_type_statements(root: GraphReads) -> list[str]:
 
 
 def element_types(rules: Iterable[ConstraintInfo]) -> list[str]:
-    """The text of each element type, by name, and those of nodes first."""
+    """Format each element type: node types first, then relationship types, sorted by name."""
     groups = defaultdict(list)
     for rule in rules:
         if rule.is_dependent:
@@ -102,6 +102,6 @@ def _constraint(rule: ConstraintInfo, identified: _Subjects) -> str:
 
 
 def requirement(rule: ConstraintInfo) -> str:
-    """The words after the properties in the definition of a constraint."""
+    """The end of a constraint's REQUIRE clause, such as ``IS UNIQUE``."""
     words = {UNIQUE: "IS UNIQUE", KEY: "IS KEY", EXISTS: "IS NOT NULL", TYPE: f"IS :: {rule.type}"}
     return words[rule.kind]

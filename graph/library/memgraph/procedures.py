@@ -1,8 +1,8 @@
 """Procedures of Memgraph's library under its own names.
 
-``_TABLE`` has Memgraph's signature and what does the same with the same arguments in the same
-order, whose columns come in the same order, too: a procedure or a function of APOC. ``_STATEMENTS``
-has those that are a statement over their arguments.
+``_TABLE`` maps each Memgraph signature to the equivalent APOC procedure or function, whose
+arguments and columns have the same order. ``_STATEMENTS`` holds the procedures that are implemented
+in Cypher.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from rayft.graph.values.temporal.values import named_zone
 __all__ = ["HIDDEN", "MEMGRAPH_PROCEDURES"]
 
 PROCEDURES = Namespace()
-HIDDEN = Namespace()  # called by statements, and listed nowhere
+HIDDEN = Namespace()  # internal procedures, which SHOW PROCEDURES does not list
 
 _TABLE: Final = """
 collections.partition(list :: LIST<ANY>, partition_size :: INTEGER) :: (result :: LIST<ANY>) = apoc.coll.partition
@@ -283,7 +283,7 @@ _WRITING: Final = {
         f"refactor.rename_{what}(old_{name} :: STRING, new_{name} :: STRING, "
         f"{entity}s :: LIST<{entity.upper()}>) :: ({entity}s_changed :: INTEGER)": (
             f"Renames a {name} of some {entity}s.",
-            # To APOC, an empty list means all.
+            # Skip the call for an empty list, which APOC would take to mean all entities.
             f"CALL {{ WITH 1 AS one WHERE size(${entity}s) > 0 CALL apoc.refactor.rename.{apoc}("
             f"$old_{name}, $new_{name}, ${entity}s) YIELD total RETURN sum(total) AS changed }} "
             "RETURN changed",
@@ -339,7 +339,7 @@ def _seconds(unit: str) -> float:
 
 def _zone(name: str) -> datetime.tzinfo:
     try:
-        return named_zone(pytz.timezone(name).zone)  # pytz finds a name in any case
+        return named_zone(pytz.timezone(name).zone)  # pytz looks names up case-insensitively
     except pytz.UnknownTimeZoneError:
         raise ValueError(f"There is no time zone {name}.") from None
 
@@ -364,7 +364,8 @@ def parse_time(call: Call, text: str, unit: str, pattern: str, zone: str) -> Ite
     moment = datetime.datetime.strptime(text, pattern)
     if moment.tzinfo is None:
         passes = [moment.replace(tzinfo=_zone(zone), fold=fold) for fold in (0, 1)]
-        moment = max(passes, key=datetime.datetime.timestamp)  # standard time, if clocks change
+        # Around a daylight saving change, choose the reading in standard time.
+        moment = max(passes, key=datetime.datetime.timestamp)
     yield (int(moment.timestamp() // _seconds(unit)),)
 
 

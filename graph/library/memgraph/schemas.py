@@ -139,7 +139,7 @@ def assert_schema(
         for info in found
         if info.entity == NODE and info.kind in (LABEL, RANGE, EXISTS, UNIQUE)
     ]
-    # An index may be in the way of a constraint, so these come first.
+    # Drop before creating, because an existing index may conflict with a new constraint.
     for rule in there if drop else ():
         if rule not in wanted:
             call.changes.apply(schema_write_set(rule.command("drop"), call.changes.root))
@@ -170,7 +170,7 @@ class _SchemaRule(NamedTuple):
 
 
 def _of(wanted: Mapping[str, Any] | None) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """Labels with keys. An empty key, or an empty list, means the label alone."""
+    """Yield (label, keys) pairs. An empty key or list stands for the label without keys."""
     for label, several in (wanted or {}).items():
         for keys in several or [""]:
             yield label, tuple(keys) if isinstance(keys, list) else (keys,) if keys else ()

@@ -22,9 +22,10 @@ __all__ = ["SEARCHING", "VECTOR_INFO", "vector_indexes"]
 
 Row = tuple[Any, ...]
 _COLUMNS: Final = {NODE: "node", RELATIONSHIP: "edge"}
-# Matches a quoted phrase, or Memgraph's prefix of a property name.
+# Matches Memgraph's prefix ``data.`` before a property name, or a quoted phrase to leave alone.
 _PREFIX: Final = re.compile(r'"(?:[^"\\]|\\.)*"|\bdata\.(?=[\w`.]+:)')
-# A phrase, a range or a regular expression; or a word that is no operator, property or pattern.
+# Group 1 matches a plain search term: not an operator, a property name or a wildcard pattern.
+# Phrases, ranges and regular expressions are matched only to skip them.
 _WORD: Final = re.compile(
     r'"(?:[^"\\]|\\.)*+"|[\[{][^\]}]*+|/[^/]*+/'
     r"|(?<![^\s(:+-])(?!(?:AND|OR|NOT)\b)(\w++)(?![^\s)])"

@@ -1,4 +1,4 @@
-"""Procedures that list past states, and the diff of a branch or since a past state.
+"""Procedures that list past states, and the changes in a branch or since a past state.
 
 Entities are given as maps, because a deleted one is in no graph that the query could read.
 """
@@ -41,7 +41,7 @@ _STATE_OUTPUTS: Final = (
     ("nodeChange", "integer"),
     ("relationshipChange", "integer"),
 )
-_COUNTS: Final = 4  # the last columns of a state
+_COUNTS: Final = 4  # the last four columns of ``_STATE_OUTPUTS`` are counts
 _FAILED: Final = "Neo.ClientError.Procedure.ProcedureCallFailed"
 
 

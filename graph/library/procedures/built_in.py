@@ -38,7 +38,7 @@ def _keys(root: GraphReads, arguments: tuple[Any, ...]) -> Rows:
 
 
 def components(edition: str) -> Procedure:
-    """Make ``dbms.components``, from which libraries learn an edition of Neo4j."""
+    """Build ``dbms.components``, which reports a Neo4j version and ``edition`` to clients."""
     return Procedure(
         "dbms.components",
         (),
@@ -49,7 +49,10 @@ def components(edition: str) -> Procedure:
 
 
 def components_25(plain: Procedure) -> Procedure:
-    """Make the Cypher 25 form of ``dbms.components``. Programs for Neo4j 5 expect a single row."""
+    """Build the Cypher 25 form of ``dbms.components``, which adds a row of Cypher versions.
+
+    It is a separate procedure, because programs for Neo4j 5 expect a single row.
+    """
     run = plain.run
     if run is None:  # a user's procedure has taken the name
         return replace(plain, name="@dbms.components")

@@ -1,11 +1,11 @@
 """``rayft.import.create``: many nodes and relationships at once, for ``rayft import``.
 
-They come as the bytes of a write set (``write_set_codec.py``), so columns stay columns from the
-files to the graph, and single rows stay rows. What is new there has no ids yet: nodes are numbered
-from 0 on, and get ids here in that order. ``rayft.import.merge`` also changes what exists, and
-gives the first id of its new relationships if it has any.
+The argument is an encoded write set (``write_set_codec.py``), so data needs no conversion between
+rows and columns on its way from the files to the graph. New entities have no ids yet: nodes are
+numbered from 0, and get their ids here in that order. ``rayft.import.merge`` also updates existing
+entities, and returns the first id of its new relationships if it creates any.
 
-``rayft.import.find`` gives the nodes that have a column of keys. Both are bytes, too.
+``rayft.import.find`` maps a column of keys to node ids. Both columns are encoded as bytes.
 """
 
 from __future__ import annotations
@@ -186,9 +186,10 @@ def decoded_column(procedure: str, data: Any) -> Vector:
 
 
 def _find(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    """Look up each key's node id. Give null unless an index holds only values of the keys' type.
+    """Look up the node id for each key in an index.
 
-    An import takes ``5`` and ``'5'`` for one key, so it has to ask for both in an index of both.
+    Yields null if there is no index, or if it holds values of another type than the keys. An import
+    treats ``5`` and ``'5'`` as one key, so with mixed types it has to look up both.
     """
     label, key, data = arguments
     keys, root = decoded_column(FIND_NODES, data), call.root
@@ -207,12 +208,12 @@ def _find(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 
 def _ranks(call: Call, index: IndexInfo) -> set[int]:
-    """The ranks of the types of the least and the greatest value in an index."""
+    """Return the types of an index's least and greatest values, as ranks in the sort order."""
     root, ranks = call.root, set()
     for descending in (False, True):
         sizes = chain([1], repeat(_FOUND_ROWS))
         for ids in root.index_pages(index, RangeShape(descending=descending), (), sizes):
-            call.budget.check()  # a user may see nothing on many pages
+            call.budget.check()  # many pages in a row may be hidden from a restricted user
             if len(ids):
                 ranks.add(rank_of(root.node_property(ids[:1], index.properties[0]).to_list()[0]))
                 break

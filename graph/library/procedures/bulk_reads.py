@@ -1,4 +1,4 @@
-"""``rayft.import.scan`` and ``rayft.import.read``: the graph by columns, for a refresh.
+"""``rayft.import.scan`` and ``rayft.import.read``: columnar reads for an import's refresh.
 
 The first gives the ids of a label's nodes, or the ids and ends of a type's relationships. The
 second gives properties for a column of ids. Each call answers with one page: the number of its
@@ -61,7 +61,7 @@ def _scan(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 
 def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    """Read the properties of a prefix of the ids. The prefix is shorter if values are large."""
+    """Read properties for as many of the leading ids as fit on one page."""
     (of_nodes, data, keys), root = arguments, call.root
     given = decoded_column(READ, data)
     has_keys = isinstance(keys, list) and all(type(key) is str for key in keys)
@@ -74,7 +74,7 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
     read = root.node_property if of_nodes else root.relationship_property
     columns = (read(ids, key) for key in keys)
-    if not alive.all():  # deleted, or hidden from the user
+    if not alive.all():  # deleted or hidden entities get nulls
         places = alive.cumsum() * alive
         columns = (_after_null(read(ids[alive], key)).take(places) for key in keys)
     yield Chunk({"page": _page(call, len(ids), columns)}, 1)
@@ -85,9 +85,10 @@ def _after_null(values: Vector) -> Vector:
 
 
 def _unreadable(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    """Give the keys that the user may not read of some visible member of a label or type.
+    """Yield each key that the user may not read on some visible entity of a label or type.
 
-    Privileges and visible labels alone decide, so the answer does not tell who has such a property.
+    The answer depends only on privileges and visible labels, so it does not reveal which entities
+    have the property.
     """
     (of_nodes, name, keys), root = arguments, call.root
     if not isinstance(keys, list) or any(type(one) is not str for one in (name, *keys)):

@@ -29,10 +29,11 @@ __all__ = [
 DISABLED: Final = "Neo.DatabaseError.ChangeDataCapture.Disabled"
 INVALID: Final = "Neo.ClientError.ChangeDataCapture.InvalidIdentifier"
 
-# A change identifier: version, UUID of the database, transaction, place in it, timeline.
+# The fields of a change identifier: format version, database UUID, transaction number, position of
+# the change within the transaction, and timeline.
 _IDENTIFIER: Final = struct.Struct(">B16sQII")
 _VERSION: Final = 1
-_AFTER_ALL: Final = 2**32 - 1  # the place behind all changes of a transaction
+_AFTER_ALL: Final = 2**32 - 1  # the position after the last change of a transaction
 _ROWS: Final = 64
 
 Row = tuple[Any, ...]
@@ -189,7 +190,8 @@ CHANGE_PROCEDURES: Procedures = {
             compute=_query,
             defaults=("", ()),
             description="Changes of nodes and relationships behind an identifier, in their order.",
-            right=Right.ADMINISTER,  # it shows what others did, and what was deleted since
+            # The changes reveal other users' writes, and data that has since been deleted.
+            right=Right.ADMINISTER,
         ),
         Procedure(
             "rayft.changes.records",

@@ -1,7 +1,7 @@
 """Selectors of db.cdc.query: which changes a client wants.
 
-A selector is a map; all that it says must be true of a change. Of several selectors one is enough.
-Names and meanings are those of Neo4j.
+A selector is a map of conditions, all of which must hold. A change is returned if any selector
+matches. Names and meanings are those of Neo4j.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from rayft.graph.storage.base.value_codec import encode_value
 
 __all__ = ["Change", "check_selectors", "is_selected"]
 
-# The columns ``metadata`` and ``event``.
+# One change, as the columns ``metadata`` and ``event`` of db.cdc.query.
 Change = tuple[Mapping[str, Any], Mapping[str, Any]]
 
 _SELECTED: Final = {"e": ("n", "r"), "n": ("n",), "r": ("r",)}
@@ -48,7 +48,8 @@ def _has_metadata(metadata: Mapping[str, Any], wanted: Mapping[str, Any]) -> boo
     return all(name in found and found[name] == value for name, value in wanted.items())
 
 
-# For each field of a selector: the changes that it applies to, its value's type, and its test.
+# For each field of a selector: whether it applies to nodes (n) or relationships (r), the type of
+# its value, and its test.
 _OF_EVENTS: Final[Mapping[str, tuple[str, type, Callable[[Any, Any], bool]]]] = {
     "operation": ("nr", str, lambda event, value: event["operation"] == value),
     "elementId": ("nr", str, lambda event, value: event["elementId"] == value),

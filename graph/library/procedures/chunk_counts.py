@@ -1,13 +1,13 @@
-"""Counters of what each chunk of 4,096 nodes or relationships holds, for ``graph_schema.py``.
+"""Cached schema statistics per chunk of 4,096 nodes or relationships, for ``graph_schema.py``.
 
-A chunk keeps its counters until somebody writes to it (``CellChunk.counts``), and all roots that
-share the chunk share them. So writes pay nothing, and a survey counts only the chunks that were
-written since the last one. Counters that depend on other chunks, of labels or of a property,
-remember the *stamps* of those: a stamp is an object that a chunk loses when it is written to.
+A chunk caches its counts until it is written to (``CellChunk.counts``), and all roots that share
+the chunk share them. So writes pay nothing, and a schema survey recounts only the chunks that have
+changed. Counts that depend on chunks of labels or properties record the *stamps* of those chunks. A
+stamp is a unique object that a write removes from its chunk.
 
-The counters of relationships depend on the labels of their ends, which may be in any chunk. They
-remember the counters of all nodes that they were made with, and stay valid as long as no node that
-existed then has other labels now.
+The counts of relationships depend on the labels of their end nodes, which may be in any chunk. They
+keep a reference to the node counts from which they were computed, and stay valid until one of those
+nodes changes its labels.
 """
 
 from __future__ import annotations
@@ -52,19 +52,20 @@ TypeCounts = Counter[tuple[int, str]]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class ChunkCounts:
-    """The entities of one chunk in groups.
+    """The entities of one storage chunk, grouped and counted.
 
     A group of nodes is named by its labels, and one of relationships by its type and the labels
     of both ends.
     """
 
-    number: int  # of the chunk
+    number: int  # the number of the chunk
     groups: Sequence[Any]
     sizes: Sequence[int]
     places: npt.NDArray[np.int16]  # the group index of each slot, or -1
-    basis: Any  # what the groups depend on besides the chunk itself
-    pack: bytes = b""  # of nodes: a hash of the ids in the chunk's slots, if it is packed
-    # For each key, the stamp of its column's chunk and the counts. None is for the sparse cells.
+    basis: Any  # for invalidation: the stamps of label chunks, or for relationships the node counts
+    pack: bytes = b""  # a hash of the node ids in a packed chunk; empty for other chunks
+    # Caches the counts of value types per property key, with the stamp (version) of the chunk that
+    # was counted. The key None covers all sparsely stored properties.
     _types: dict[int | None, tuple[Hashable, Any]] = field(default_factory=dict)
 
     def types(self, properties: Properties) -> list[tuple[int, int, str, int]]:
@@ -85,7 +86,10 @@ class ChunkCounts:
         return sorted(found, key=itemgetter(0))
 
     def _sparse_types(self, chunk: SparseChunk, heap: Heap) -> tuple[list[str], npt.NDArray[Any]]:
-        """Names of types, and the entries of ``types`` with positions in that list for them."""
+        """Count the value types of the sparsely stored properties.
+
+        Returns the type names, and rows of (key, group, index of the type name, count).
+        """
         arrays = chunk.arrays()
         codes, rows = arrays.tags.astype(np.int64), np.flatnonzero(arrays.tags == columns.OBJECT)
         known = {"": columns.NULL} | {name: tag for tag, name in _TYPES.items()}
@@ -170,7 +174,9 @@ def relationship_counts(
 ) -> Iterator[ChunkCounts]:
     """The counters of all relationships. ``nodes`` is what ``node_counts`` has returned."""
     labels: _NodeLabels | None = None
-    judged: dict[int, tuple[Any, bool]] = {}  # holds each basis, so that its id stays its own
+    # Caches, by ``id()``, whether a set of earlier node counts is still valid. Each entry keeps its
+    # object alive, so that the id is not reused.
+    judged: dict[int, tuple[Any, bool]] = {}
     for number in root.table.order():
         chunk = root.table.chunks[number]
         counts = chunk.counts
@@ -182,7 +188,9 @@ def relationship_counts(
             budget.check()
             labels = labels or _NodeLabels(nodes, root.alive.packing)
             counts = _count_relationships(root, number, labels, nodes)
-        if not root.dangling:  # else some ends are deleted here, and have labels in other roots
+        # Do not cache while relationships have deleted end nodes: other roots share the chunk, and
+        # there those nodes still have their labels.
+        if not root.dangling:
             chunk.counts = counts
         yield counts
 
@@ -204,7 +212,7 @@ def _labels_are_kept(before: dict[int, ChunkCounts], now: dict[int, ChunkCounts]
 
 
 class _NodeLabels:
-    """A number for the set of labels of each node. ``sets[0]`` is the empty set."""
+    """Maps each node to the index of its label set in ``sets``. Index 0 is the empty set."""
 
     def __init__(self, nodes: dict[int, ChunkCounts], packing: Packing) -> None:
         numbers: dict[tuple[str, ...], int] = {(): 0}

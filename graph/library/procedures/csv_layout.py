@@ -1,7 +1,8 @@
-"""Notices that LOAD CSV reads a file with the wrong delimiter, or takes a title for its first row.
+"""Warns if LOAD CSV seems to use the wrong delimiter, or to read a title as its first row.
 
-Neither is an error, but the query then finds null for each column. The first lines tell: most have
-equally many of another delimiter, or the first has fewer fields than the table below it.
+Neither is an error, but the query then finds null in every column. Both are detected from the first
+lines. The delimiter is suspect if most lines contain another delimiter equally often. The first
+line looks like a title if it has fewer fields than the table below it.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ def layout_notifications(
 
 
 def delimiter_advice(delimiter: str) -> str:
-    """Return the end of a sentence about a file that seems to have this delimiter."""
+    """Return the advice to use ``delimiter``, as text that follows the name of the file."""
     return (
         f"seems to have the delimiter {delimiter!r}: add FIELDTERMINATOR {delimiter!r} after the "
         f"variable, or DELIMITER {delimiter!r} in Memgraph's form"

@@ -14,7 +14,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["dump_database"]
 
-# Nodes or relationships that are read together.
+# The number of nodes or relationships that are read at a time.
 _PAGE: Final = 256
 
 
@@ -31,8 +31,8 @@ def dump_database(call: Call, schema: list[str]) -> Iterator[Chunk]:
 def _statements(call: Call, schema: list[str]) -> Iterator[str]:
     root: GraphReads = call.root
     script = GraphScript()
-    # A schedule that runs comes last, and one that is stopped first, so that nothing expires
-    # while the statements are executed.
+    # The TTL statements come last if TTL is running, and first if it is stopped. Either way nothing
+    # expires while the dump is being restored.
     ttl, runs = ttl_statements(root.schema), is_running(root.schema)
     yield from () if runs else ttl
     yield from script.begin()

@@ -2,8 +2,8 @@
 
 Browsers and tools that write queries by themselves ask for it
 (``procedures/schema_procedures.py``). A survey adds up the counters that the chunks of nodes and
-relationships keep (``chunk_counts.py``). Privileges go by labels, types and keys,
-as these counters do. So a restricted user gets those of them that the privileges allow.
+relationships keep (``chunk_counts.py``). Both privileges and counters are per label, type and key,
+so the result for a restricted user is obtained by filtering the counters.
 """
 
 from __future__ import annotations
@@ -57,12 +57,13 @@ class Survey:
         self._rules = rules_by_names(root)
         self._is_scanned = root.restrictions is not None and self._rules is None
         self.nodes = list(self._groups(of_nodes=True).values())
-        if root.dangling:  # relationships may add groups of nodes
+        # Relationships whose end nodes are deleted can add groups to ``nodes``, so count them now.
+        if root.dangling:
             _ = self.connections
 
     @cached_property
     def labels(self) -> dict[str, SchemaGroup]:
-        """The nodes of each label that some node has, in the order of the catalog."""
+        """The node statistics for each label in use, in the order of the catalog."""
         used = {label for group in self.nodes if group.count for label in group.labels}
         order = sorted(used, key=self._root.label_names.ids.__getitem__)
         found = {label: SchemaGroup((label,)) for label in order}
@@ -80,12 +81,13 @@ class Survey:
 
     @cached_property
     def connections(self) -> dict[tuple[str, int, int], SchemaGroup]:
-        """The relationships by type and by the places of both ends' groups in ``nodes``."""
+        """Relationship statistics by (type, source, target). The last two index ``nodes``."""
         places = {group.labels: place for place, group in enumerate(self.nodes)}
         numbers, found = self._root.type_names.ids, []
         for (name, *ends), group in self._groups(of_nodes=False).items():
             for labels in ends:
-                if labels not in places:  # of nodes that the transaction has deleted half-way
+                # The transaction has deleted this end node, but not yet the relationship.
+                if labels not in places:
                     places[labels] = len(self.nodes)
                     self.nodes.append(SchemaGroup(labels))
             group.labels = (name,)
@@ -93,7 +95,11 @@ class Survey:
         return {key: group for _, key, group in sorted(found)}
 
     def _groups(self, *, of_nodes: bool, with_ends: bool = True) -> dict[Any, SchemaGroup]:
-        """The groups that the user sees, named as in ``ChunkCounts`` or by their types alone."""
+        """Count the visible entities by group.
+
+        Nodes are grouped by their labels. Relationships are grouped by (type, source labels, target
+        labels), or by type alone without ``with_ends``.
+        """
         root, budget, rules = self._root, self._budget, self._rules
         length = None if with_ends else 1
         if self._is_scanned:
@@ -122,7 +128,7 @@ class Survey:
 
 
 def survey(root: GraphReads, budget: Budget, *, properties: bool = True) -> Survey:
-    """Count nodes and relationships; without ``properties`` the groups list none.
+    """Count nodes and relationships by group, and their properties if ``properties`` is set.
 
     Raises:
         LimitError: the time is up.
@@ -136,7 +142,7 @@ def _group(groups: dict[Any, SchemaGroup], name: Any) -> SchemaGroup:
 
 
 def _name_test(rules: ReadRules, of_nodes: bool) -> Callable[[Any], bool]:
-    """A function that tells by a group's name whether a user may see its entities."""
+    """Build a predicate that says whether a user may see a group, by its labels and type."""
     shows_nodes, shows_type = cache(rules.nodes.allows), cache(rules.relationships.allows)
     if of_nodes:
         return shows_nodes
@@ -152,9 +158,10 @@ def _remove_hidden_keys(group: SchemaGroup, names: Any, rules: ReadRules, of_nod
 def _scanned(
     root: GraphReads, budget: Budget, of_nodes: bool, properties: bool, length: int | None
 ) -> dict[Any, SchemaGroup]:
-    """Count by a scan of a view that shows its transaction's own writes.
+    """Count by scanning a restricted view for which the cached counts cannot be used.
 
-    The name of a group is cut to ``length``.
+    An example is a view that shows its transaction's own writes. Each group's key is truncated to
+    ``length`` elements.
     """
     found: dict[Any, SchemaGroup] = {}
     read = root.node_property if of_nodes else root.relationship_property
@@ -179,7 +186,7 @@ def _scanned(
 
 
 def _connections(root: GraphReads, ids: IntArray) -> tuple[IntArray, list[Any]]:
-    """Like ``Root.label_sets``, for the types of relationships with the labels of both ends."""
+    """Return each relationship's group index, and the groups: (type, labels, labels)."""
     ends, sets = root.label_sets(np.concatenate(root.relationship_ends(ids)))
     width = len(sets)
     codes = (root.relationship_types(ids) * width + ends[: len(ids)]) * width + ends[len(ids) :]

@@ -73,8 +73,8 @@ _Read = Callable[[str, str, Any], Value]
 def _older_names(config: dict[str, Any]) -> dict[str, Any]:
     """Translate the settings of Neo4j 2026 to their earlier equivalents.
 
-    ``scalar`` and ``binary`` give the same codes. A search scores as many candidates as the errors
-    of these codes call for, so it needs no factor of expansion.
+    ``scalar`` and ``binary`` select the same quantization. The expansion factor is ignored, because
+    a search derives the number of candidates to score from the quantization error.
     """
     found = dict(config)
     factor = found.pop(_EXPANSION, 1)

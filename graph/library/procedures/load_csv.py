@@ -4,8 +4,8 @@ The engine opens no files. Its owner provides a ``CsvSource``, which yields batc
 lists of strings. This module turns them into lists, or into maps keyed by the header line. Rows are
 streamed, so a file may be larger than memory.
 
-Neo4j's form gives null for an empty field, Memgraph's an empty string, or null for what its NULLIF
-says.
+With Neo4j's syntax, an empty field becomes null. With Memgraph's, it stays an empty string, and
+only a field that equals the NULLIF value becomes null.
 """
 
 from __future__ import annotations
@@ -53,9 +53,9 @@ class CsvForm:
 
 
 class CsvLines(NamedTuple):
-    """Some lines of a file, split into fields, with the numbers of the lines, from 1."""
+    """A batch of CSV lines, split into fields, with their 1-based line numbers."""
 
-    file: str  # its whole path
+    file: str  # the full path of the file
     numbers: list[int]
     lines: list[list[str]]
 
@@ -66,7 +66,7 @@ CsvSource = Callable[[str, CsvForm, Callable[[], None]], Iterator[CsvLines]]
 
 
 def shown_name(name: str) -> str:
-    """Return a file's name for a message, without the login and the query of an address."""
+    """Return a file name or URL for a message, without credentials and query string."""
     return re.sub(r"(?is)^(\w+://)(?:.*@)?([^?#]*).*", r"\1\2", name)
 
 
@@ -75,7 +75,7 @@ def _no_files(name: str, form: CsvForm, check: Callable[[], None]) -> Iterator[C
 
 
 def load_csv(source: CsvSource) -> Procedure:
-    """The procedure behind the clause; the parser gives the arguments in this order."""
+    """Build the internal procedure that implements LOAD CSV by reading from ``source``."""
 
     def compute(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
         name, headers, delimiter, quote, empty, ignore_bad = arguments

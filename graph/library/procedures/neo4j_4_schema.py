@@ -54,14 +54,15 @@ def indexes(call: Call) -> Iterator[Any]:
 )
 def constraints(call: Call) -> Iterator[Any]:
     for rule in shown_constraints(call.root):
-        if rule["classification"] == "dependent":  # Neo4j 4 has no words for these
+        # Neo4j 4 has no syntax for the constraints of graph types.
+        if rule["classification"] == "dependent":
             continue
         details = f"Constraint( id={rule['id']}, name='{rule['name']}', type='{rule['type']}' )"
         yield rule["name"], _description(rule), details
 
 
 def _description(rule: dict[str, Any]) -> str:
-    """The description of a rule, which programs turn into a command by prefixing DROP or CREATE."""
+    """Describe a constraint. Programs prefix this text with DROP or CREATE, and run it."""
     (label,), entity = rule["labelsOrTypes"], rule["entityType"]
     variable = _name(label.lower())
     named = f"{variable}:{_name(label)}"

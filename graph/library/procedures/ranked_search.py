@@ -31,12 +31,14 @@ from rayft.graph.values.vector import Chunk, IntArray
 
 __all__ = ["RANKED_CLAUSES", "RANKED_PROCEDURES"]
 
-# The paper's constant, which keeps one first place from outweighing several good ones.
+# The constant k of reciprocal rank fusion, as in the paper. It keeps one first place from
+# outweighing several good ranks.
 _RANK_OFFSET: Final = 60
-# The minimum number of hits that each index contributes, so that smaller limits agree on the order.
+# The minimum number of hits fetched from each index before fusion, so that all smaller limits give
+# the same order.
 _FUSED_MIN: Final = 100
 
-Hits = tuple[IntArray, Scores]  # the best first
+Hits = tuple[IntArray, Scores]  # ids and scores, the best first
 _NO_HITS: Final[Hits] = (np.empty(0, np.int64), np.empty(0, np.float64))
 
 
@@ -143,7 +145,10 @@ def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -
 
 
 def _fused(rankings: list[Hits], count: int) -> Hits:
-    """Add up reciprocal ranks. Equal scores share a rank, so another index decides between them."""
+    """Merge rankings by reciprocal rank fusion.
+
+    Hits with equal scores in one index share a rank, so that the other indexes break the tie.
+    """
     ranks = np.concatenate([1 + np.searchsorted(-scores, -scores) for _, scores in rankings])
     ids, places = np.unique(np.concatenate([ids for ids, _ in rankings]), return_inverse=True)
     sums = np.bincount(places, 1 / (_RANK_OFFSET + ranks)).astype(np.float64)

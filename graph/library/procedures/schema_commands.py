@@ -1,13 +1,13 @@
-"""Schema commands: the write sets that they make.
+"""Translates schema commands to write sets.
 
-``IF [NOT] EXISTS`` is decided here, on the root that the command runs on: where nothing is to be
-done, nothing is written. ``IF NOT EXISTS`` is content with an index or constraint of the same name
-or one that does the same; an index that is in the way of a constraint is an error as ever, since
-the constraint would not hold.
+``IF [NOT] EXISTS`` is decided here, against the root that the command runs on. If there is nothing
+to do, nothing is written. ``IF NOT EXISTS`` accepts an existing index or constraint with the same
+name or the same definition. An index that conflicts with a new constraint is still an error, since
+the constraint would not be enforced.
 
-Memgraph's forms (``CREATE INDEX ON :L(p)``, ``CREATE CONSTRAINT ON (n:L) ASSERT ...``) behave as
-they do there: programs send them at every start, put a constraint on what has an index, and drop
-what is not there.
+Memgraph's forms (``CREATE INDEX ON :L(p)``, ``CREATE CONSTRAINT ON (n:L) ASSERT ...``) are as
+lenient as in Memgraph. Programs repeat them at every start, add constraints to indexed properties,
+and drop indexes and constraints that do not exist.
 """
 
 from __future__ import annotations
@@ -160,7 +160,8 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
         name = index.resolved_name()
         known = name in schema.indexes or name in schema.constraints
         if not (content and (known or index_in_the_way(schema, index))):
-            # A concurrent transaction may create it first, so IF NOT EXISTS is logged, too.
+            # A concurrent transaction may create the index first, so the logged operation also
+            # carries IF NOT EXISTS.
             write_set.create_index(index, content)
         return
     constraint = constraint_of(command)
@@ -179,9 +180,11 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
                     code="Neo.ClientError.Schema.IndexAlreadyExists",
                 )
             if not root.database:
-                # A server of the version before may run, which cannot keep both.
+                # The cluster may have a server of an older version, which cannot keep both the
+                # index and the constraint.
                 write_set.drop_index(in_the_way.info.name)
-    # The log's IF NOT EXISTS would also mean an index that it covers, or another type.
+    # Log IF NOT EXISTS only if it is unambiguous. When the log is applied, the flag would also
+    # match an index on the same properties, or a type constraint with a different type.
     alone = constraint.kind != TYPE and index_in_the_way(schema, constraint) is None
     write_set.create_constraint(constraint, content and alone)
 
@@ -211,7 +214,7 @@ def _same(wanted: ConstraintSpec, root: GraphReads) -> bool:
 
 
 def stored_types(wanted: ValueType, *, with_vectors: bool = False) -> str:
-    """The types of a constraint in the form that is stored."""
+    """Convert the allowed types of a type constraint to the string that the schema stores."""
     names = []
     for one in wanted.alternatives:
         if one.not_null:

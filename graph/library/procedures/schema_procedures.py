@@ -41,7 +41,7 @@ _JAVA = {
 
 
 def java_type(name: str) -> str:
-    """The name for a type of ``property_types.py``, such as LongArray."""
+    """Translate a type of ``property_types.py`` to Neo4j's Java name, such as LongArray."""
     if name.startswith("LIST<"):
         return java_type(name.removeprefix("LIST<").removesuffix(" NOT NULL>")) + "Array"
     return _JAVA.get(name, "Any")
@@ -57,7 +57,7 @@ def chunk(names: Iterable[tuple[str, str]], rows: list[Row]) -> list[Chunk]:
 
 
 def _property_rows(group: SchemaGroup) -> Iterator[Row]:
-    """(key, types, whether all have it), and one row of nulls for a group without properties."""
+    """Yield (key, types, is mandatory) per property, or a placeholder row if there is none."""
     for key, types in group.properties.items():
         yield key, sorted(map(java_type, types)), types.total() == group.count
     if not group.properties:
@@ -92,7 +92,7 @@ _RELATIONSHIP_TYPES = (("relType", "string"), *_PROPERTY_TYPES)
 
 
 def joined_labels(found: Survey) -> dict[tuple[str, str, str], int]:
-    """(label, type, label) -> how many relationships; nodes without labels are left out."""
+    """Count relationships by (source label, type, target label), skipping unlabelled ends."""
     joined: dict[tuple[str, str, str], int] = {}
     for (name, source, target), group in found.connections.items():
         for way in product(found.nodes[source].labels, (name,), found.nodes[target].labels):
@@ -150,9 +150,9 @@ _META = (
 
 
 def _meta(call: Call, arguments: Row) -> list[Chunk]:
-    """One row for each property of a label or type, and one for what each label is joined by.
+    """Implement ``apoc.meta.data``, which lists properties and each label's relationship types.
 
-    The whole graph is counted, so ``sample`` in the configuration has nothing to choose.
+    The whole graph is counted, so the option ``sample`` is ignored.
     """
     root = call.root
     found = survey(root, call.budget)
@@ -173,7 +173,7 @@ def _meta(call: Call, arguments: Row) -> list[Chunk]:
 
 
 def described(root: GraphReads, entity: str, name: str, group: SchemaGroup) -> Iterator[Row]:
-    """(key, is unique, is indexed, is required, APOC's usual type, is a list) for each property."""
+    """Yield (key, is unique, is indexed, is required, commonest type, is a list) per property."""
     rules = root.constraints_on(entity, name)
     unique = {key for rule in rules if rule.kind in (UNIQUE, KEY) for key in rule.properties}
     required = {key for rule in rules if rule.kind in (EXISTS, KEY) for key in rule.properties}
@@ -185,7 +185,7 @@ def described(root: GraphReads, entity: str, name: str, group: SchemaGroup) -> I
         yield key, key in unique, key in indexed, key in required, shown, is_list
 
 
-# what is always so
+# waiting for indexes, and procedures with constant answers
 
 
 def _nothing(root: GraphReads, arguments: Row) -> list[Row]:
@@ -193,7 +193,7 @@ def _nothing(root: GraphReads, arguments: Row) -> list[Row]:
 
 
 def _await(call: Call, arguments: Row) -> list[Chunk]:
-    """Wait until one index, or all, are populated, for the seconds in the last argument."""
+    """Wait until one index, or all, are populated. The last argument is a timeout in seconds."""
     *names, seconds = arguments
     for name in names:
         _known_index(call.root, (name,))

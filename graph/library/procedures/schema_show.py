@@ -1,7 +1,8 @@
 """The SHOW commands that the engine answers by itself.
 
 Each is a procedure (``show.py`` makes a query of the command), so YIELD, WHERE and RETURN work on
-it. Its only argument are the types that the words of the command allow; none: all rows.
+it. Its only argument lists the types to show, such as RANGE for SHOW RANGE INDEXES. An empty list
+shows all rows.
 
 Columns are those of Neo4j 5 and, for the INFO commands, of Memgraph. What this engine does not keep
 (when an index was last read, say) is null.
@@ -201,7 +202,7 @@ _RULES = {
 def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     """The procedures behind SHOW commands, and Memgraph's list of procedures.
 
-    ``procedures``: what there is to list.
+    ``procedures`` are the ones that SHOW PROCEDURES lists.
     """
     listed = {**procedures, "mg.procedures": _LISTING, "mg.functions": _FUNCTIONS}
     rows: Mapping[str, Callable[[GraphReads], Iterable[Row]]] = {
@@ -283,7 +284,7 @@ def _given(what: str) -> Procedure:
     key = server_tables.CHOSEN_BY[what]
 
     def names(row: dict[str, Any]) -> list[Any]:
-        """The names that choose a row. The empty one stands for the home database."""
+        """The names by which SHOW can select this row. An empty name means the home database."""
         return [row[key], *row.get("aliases", ()), *([""] if row.get("home") else [])]
 
     def run(root: GraphReads, arguments: Row) -> list[Row]:
@@ -318,7 +319,7 @@ _LISTING = Procedure(
     (
         ("name", "string"),
         ("is_write", "boolean"),
-        ("path", "string"),  # of the file that has it; ours have none
+        ("path", "string"),  # in Memgraph the module's file; always empty here
         ("signature", "string"),
         ("is_editable", "boolean"),
     ),
@@ -414,9 +415,10 @@ def _pattern(info: IndexInfo | ConstraintInfo) -> tuple[str, list[str]]:
 
 
 def _index_info(root: GraphReads) -> Iterator[Row]:
-    """Memgraph's form: one property is shown bare, several as a list; none that a constraint owns.
+    """Yield the rows of Memgraph's SHOW INDEX INFO.
 
-    Programs drop whatever is shown here and not in their models.
+    One property is shown as a string, and several as a list. Indexes that constraints own are
+    omitted, because programs drop every listed index that is not in their models.
     """
     for info in root.indexes():
         if info.constraint is not None:
@@ -542,7 +544,7 @@ def _default(value: Any) -> str:
 
 
 def type_name(kind: str) -> str:
-    """A kind (``syntax/kinds.py``) as Cypher names the type."""
+    """Translate an engine type such as ``list of node`` to Cypher's name, ``LIST<NODE>``."""
     if kind.startswith("list of "):
         return f"LIST<{type_name(kind.removeprefix('list of '))}>"
     return {"number": "INTEGER | FLOAT", "list": "LIST<ANY>"}.get(kind, kind.upper())

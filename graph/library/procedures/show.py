@@ -32,8 +32,8 @@ def show_query(
 ) -> Query:
     """The command as ``CALL ... YIELD ... [WITH * ORDER BY ...] WHERE ... RETURN ...``.
 
-    ``shown`` are the columns to give where YIELD does not say; none means all. ``text`` is for
-    errors to show the place.
+    ``shown`` are the default columns without YIELD; empty means all. ``text`` is the statement's
+    text, in which errors point to a position.
 
     Raises:
         CypherSemanticError: YIELD names a column that the command does not have.
@@ -50,7 +50,7 @@ def show_query(
     projection = command.returns
     names = tuple(name for _, name in yields)
     if projection is not None and projection.star:
-        # The columns come in the order of YIELD, and not by name as elsewhere.
+        # Here RETURN * keeps the column order of YIELD. Elsewhere it sorts the columns by name.
         new = {item.name for item in projection.items}
         given = tuple(ProjectionItem(Variable(name), name, True) for name in names)
         kept = tuple(item for item in given if item.name not in new)

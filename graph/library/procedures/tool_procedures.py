@@ -25,7 +25,8 @@ __all__ = ["CONFIGURATION", "TOOL_PROCEDURES", "schema_info"]
 Row = tuple[Any, ...]
 Columns = tuple[tuple[str, str], ...]
 
-# Name, value, description: settings of Neo4j that hold here. None can be changed while it runs.
+# The Neo4j settings that also apply to Rayft, as (name, value, description). None of them can be
+# changed at run time.
 CONFIGURATION = (
     ("client.allow_telemetry", "false", "Whether clients may report how they are used."),
     ("db.query.default_language", "CYPHER_5", "The version of Cypher, if a query names none."),
@@ -232,7 +233,7 @@ _TYPED = (
     ("propertyObservations", "integer"),
     ("totalObservations", "integer"),
 )
-# Types as the procedures name them, where SHOW SCHEMA INFO has other names.
+# The type names that differ between Memgraph's SHOW SCHEMA INFO and its ``schema.*`` procedures.
 _NAMED = {"Integer": "Int", "List": "List[Any]", "ZonedDateTime": "DateTime"}
 
 
@@ -245,7 +246,7 @@ def _typed(group: SchemaGroup, required: Collection[str] = ()) -> Iterable[Row]:
 
 
 def _chosen(config: Mapping[str, Any] | None, names: Collection[str], what: str) -> bool:
-    """Whether ``includeLabels`` and ``excludeLabels``, or those of ``Rels``, let names pass."""
+    """Whether ``names`` pass the include and exclude filters. ``what`` is "Labels" or "Rels"."""
     wanted, unwanted = ((config or {}).get(f"{verb}{what}") for verb in ("include", "exclude"))
     return (not wanted or not set(wanted).isdisjoint(names)) and set(names).isdisjoint(
         unwanted or ()

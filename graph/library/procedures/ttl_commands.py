@@ -40,7 +40,8 @@ def ttl_write_set(action: str, given: Mapping[str, Any], schema: Schema, now: Mo
 def _enabled(before: Schedule | None, given: Mapping[str, Any], now: int) -> Schedule:
     at = given.get("at", "")
     period = given.get("every", _DAY_SECONDS if at else 1)
-    # A program that enables it at each of its starts must not put off the next run for ever.
+    # Keep an unchanged schedule. Otherwise a program that sends ENABLE TTL at every start could
+    # postpone the next run indefinitely.
     if before is not None and (not given or (period, at) == (before.period_seconds, before.at)):
         return replace(before, is_stopped=False)
     start = now

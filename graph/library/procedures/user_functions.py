@@ -77,7 +77,9 @@ def user_function(
     call: ScalarCall,
     right: Right = Right.READ,
 ) -> Function:
-    """A function of ``least`` to ``most`` arguments (None: any number); nulls are passed on.
+    """Wrap a user's function that takes ``least`` to ``most`` arguments (None: no maximum).
+
+    The function is also called with null arguments.
 
     ``right`` is checked at each call.
     """
@@ -140,7 +142,7 @@ def python_value(value: Any, source: EntitySource) -> Any:
 
 
 def _copied(value: Any) -> Any:
-    """Copy a value's lists and maps for a user's code, which must not reach the stored ones."""
+    """Deep-copy a value's lists and maps, so that a user's code cannot modify stored data."""
     kind = type(value)
     if kind is list:
         return list(value) if _CONTAINERS.isdisjoint(map(type, value)) else [*map(_copied, value)]
@@ -159,7 +161,7 @@ def _chunk(outputs: tuple[tuple[str, str], ...], rows: list[list[Any]]) -> Chunk
 
 
 def describe_function(name: str, inputs: Sequence[str], defaults: int, text: str) -> Description:
-    """Describe a user's function, of whose ``inputs`` the last ``defaults`` are optional."""
+    """Describe a user's function. ``defaults`` is the number of optional trailing ``inputs``."""
     least = len(inputs) - defaults
     arguments = [
         f"{each} {'= ... ' if place >= least else ''}:: ANY" for place, each in enumerate(inputs)
@@ -201,7 +203,7 @@ def _function_row(description: Description, columns: Sequence[str]) -> tuple[Any
 
 
 def error_text(error: BaseException) -> str:
-    """The class and message of what a user's code has raised, also if its ``__str__`` fails."""
+    """Format an exception from a user's code, even if its ``__str__`` fails."""
     try:
         return f"{type(error).__name__}: {error}"
     except BaseException:
@@ -218,7 +220,7 @@ def cypher_value(name: str, value: Any) -> Any:
         return _converted(name, value, _DEPTH_MAX)
     except CypherTypeError:
         raise
-    except BaseException as error:  # the value's methods are the user's code
+    except BaseException as error:  # the value's methods are user code, and may raise anything
         raise CypherTypeError(
             f"`{name}` returned a value that cannot be read: {error_text(error)}"
         ) from error

@@ -238,7 +238,7 @@ def _search(entity: str, name: str) -> Procedure:
     return Procedure(name, inputs, ((entity, entity), ("score", "float")), compute=search)
 
 
-# Not for clients, so they are not among those that SHOW PROCEDURES lists.
+# The internal procedures behind the SEARCH clause. SHOW PROCEDURES does not list them.
 SEARCH_PROCEDURES: Procedures = {
     SEARCH_NODES: _search(NODE, SEARCH_NODES),
     SEARCH_RELATIONSHIPS: _search(RELATIONSHIP, SEARCH_RELATIONSHIPS),

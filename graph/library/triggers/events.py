@@ -1,13 +1,14 @@
 """The events of a transaction: the net changes that triggers receive.
 
-They are found by comparing the graphs before and after the transaction, for the entities that its
-write set names. So a value that was set twice is one event, and a node that came and went is none.
-Both graphs are read through the view of the user for whom the trigger runs, so an event never has
-anything that is hidden from that user.
+They are found by comparing the graphs before and after the transaction, for the entities in its
+write set. So a value that was set twice gives one event, and a node that was created and deleted
+gives none. Both graphs are read through the view of the user for whom the trigger runs, so an event
+never contains anything that is hidden from that user.
 
-The nodes in which Rayft's own tools note their progress have no events. Such a *note* has one label
-and none but the tool's keys. Any client can make one, so a node that becomes a note counts as
-deleted, and a note that becomes another node as created. So no data passes unseen as a note.
+Rayft's own tools record their progress in nodes called *notes*, which raise no events. A note has
+exactly one label, and only the tool's property keys. Any client can create such a node. To keep
+data from bypassing triggers that way, a node that turns into a note counts as deleted, and a note
+that turns into an ordinary node counts as created.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ __all__ = [
 ]
 
 CREATE, UPDATE, DELETE = "create", "update", "delete"
-Kind = tuple[str, str]  # an entity and an event
+Kind = tuple[str, str]  # (entity, event), such as ("node", "create")
 KINDS: Final = tuple(
     (entity, event) for event in (CREATE, UPDATE, DELETE) for entity in (NODE, RELATIONSHIP)
 )
@@ -74,12 +75,13 @@ _KINDS_OF_STEPS: Final[dict[type, Kind]] = {
     }.items()
     for step in steps
 }
-# The estimated size of an event or a property as Python objects, including its variable's entry.
+# The estimated memory of one event or property as Python objects, including its entry in a trigger
+# variable such as ``createdVertices``.
 _EVENT_BYTES: Final = 256
 # The number of entities that are read between two checks of the budget.
 _PAGE: Final = 1_024
-# The required and the optional keys of progress notes, by label. Imports and writes of Ray datasets
-# create such notes.
+# Imports and writes of Ray datasets record their progress in nodes (notes) that fire no triggers.
+# This maps the label of a note to its required and its optional property keys.
 _NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
     ("RayftImport",): (
         {"import", "phase"},
@@ -91,7 +93,7 @@ _NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
 
 
 def has_notes(root: Root) -> bool:
-    """Whether a graph may have notes of progress, which a write can turn into other nodes."""
+    """Whether a graph may contain notes: nodes in which imports record their progress."""
     return any(root.label_count(label) for (label,) in _NOTE_KEYS)
 
 
@@ -135,13 +137,16 @@ def events_of(
 def _add_disguises(
     by_kind: dict[Kind | None, list[Any]], before: Root, after: Root, budget: Budget
 ) -> None:
-    """Add each node that has become a note to the deletions, and the reverse to the creations."""
+    """Report updates that turn a node into a progress note, or back, as deletions or creations.
+
+    Progress notes fire no triggers, so such an update could otherwise hide data from them.
+    """
     pages = _pages(by_kind.get((NODE, UPDATE), ()), budget)
     for id in dict.fromkeys(id for ids in pages for id in ids):
         if before.has_node(id) and after.has_node(id):
             was_note = _is_note(before, NODE, id)
             if was_note is not _is_note(after, NODE, id):
-                step = e.NodeDeleted(id)  # only its id is read
+                step = e.NodeDeleted(id)  # also serves for a creation, since only the id is read
                 by_kind.setdefault((NODE, CREATE if was_note else DELETE), []).append(step)
 
 
@@ -161,7 +166,7 @@ def _ids(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[
 
 
 def _pages(steps: Sequence[Any], budget: Budget) -> Iterator[list[int]]:
-    """Yield the ids of steps, a page at a time, and charge their events."""
+    """Yield the entity ids in write steps by pages, and charge the memory of their events."""
     for step in steps:
         if type(step) in e.ENTITY_CHANGES:
             budget.check()
@@ -214,7 +219,7 @@ def _differ(old: Any, new: Any) -> bool:
 
 
 def _size(value: Any) -> int:
-    """About how many bytes a value has beyond those of a number."""
+    """Estimate the memory of a string, byte array, list or map. Other values count as 0."""
     if isinstance(value, str | bytes | bytearray):
         return len(value)
     return 32 * len(value) if isinstance(value, list | dict) else 0

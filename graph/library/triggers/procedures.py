@@ -223,7 +223,10 @@ def _signature(head: str) -> str:
 
 
 def _check_database(call: Call, name: str | None) -> None:
-    """Gateways send a call from the database ``system`` to the database that it names."""
+    """Refuse a call that names another database than the transaction's.
+
+    A call made in ``system`` passes, because gateways route it to the database that it names.
+    """
     caller = call.budget.caller
     if name is not None and name.lower() not in (caller.database, *caller.aliases):
         raise CypherArgumentError(

@@ -37,11 +37,11 @@ class Body(NamedTuple):
 
     text: str  # with parameters in the place of predefined variables
     fired_by: tuple[Kind, ...]
-    needs: tuple[Kind, ...]  # the events that its variables are made of
-    watches: tuple[Kind, ...]  # both of those
-    variables: Mapping[str, TriggerVariable]  # those that it uses
-    constants: Mapping[str, Any]  # the parameters that it was installed with
-    uses_metadata: bool  # of the transaction that has fired it
+    needs: tuple[Kind, ...]  # the event kinds from which the trigger's variables are built
+    watches: tuple[Kind, ...]  # the union of ``fired_by`` and ``needs``
+    variables: Mapping[str, TriggerVariable]  # the predefined variables that the statement uses
+    constants: Mapping[str, Any]  # the parameters given when the trigger was installed
+    uses_metadata: bool  # whether the statement may read the firing transaction's metadata
 
     def parameters(self, events: Events, root: Root, metadata: dict[str, Any]) -> dict[str, Any]:
         """The parameters for a run on ``root``."""
@@ -63,12 +63,13 @@ def body_of(definition: TriggerDefinition) -> Body:
         if not set(variable.kinds) <= set(fired_by):
             offered = [other for other in known if set(known[other].kinds) <= set(fired_by)]
             raise _refused(f"The event of this trigger has no `{name}`, only {', '.join(offered)}")
-    if (RELATIONSHIP, DELETE) in needs:  # for the ends of those relationships
+    # the end nodes of deleted relationships may be deleted, too
+    if (RELATIONSHIP, DELETE) in needs:
         needs.add((NODE, DELETE))
     values = list(map(decode_value, definition.parameters))
     constants = dict(zip(values[::2], values[1::2], strict=True))
     watches = tuple(sorted(needs.union(fired_by)))
-    # The procedure may be called in a statement that is a string.
+    # Search the text for tx.getMetaData, because it may be called from Cypher inside a string.
     uses_metadata = _METADATA in used - constants.keys() or "getmetadata" in text.lower()
     return Body(text, fired_by, tuple(sorted(needs)), watches, variables, constants, uses_metadata)
 
@@ -77,9 +78,9 @@ def _with_parameters(statement: str, names: Collection[str]) -> str:
     """Rewrite the variables with these names to parameters."""
     tokens = tokenize(statement)
     text, ends = tokens.text, dict(zip(tokens.starts, tokens.ends, strict=True))
-    edits: dict[int, tuple[int, str]] = {}  # by where each begins: its end, and the new text
+    edits: dict[int, tuple[int, str]] = {}  # start offset -> (end offset, replacement)
     imports: set[int] = set()
-    for node in all_nodes(parse(text)):  # parents come first
+    for node in all_nodes(parse(text)):  # the walk visits a parent before its children
         if isinstance(node, s.Variable) and node.name in names:
             if node.position in ends and node.position not in imports:
                 edits.setdefault(node.position, (ends[node.position], f"${node.name}"))
@@ -89,7 +90,7 @@ def _with_parameters(statement: str, names: Collection[str]) -> str:
             if not node.aliased:
                 position = node.expression.position
                 edits[position] = ends[position], f"${node.name} AS {node.name}"
-        elif isinstance(node, s.CallSubquery) and node.imports:  # a parameter is not imported
+        elif isinstance(node, s.CallSubquery) and node.imports:  # parameters need no import
             imports.update(each.position for each in node.imports)
             kept = [cypher_name(each.name) for each in node.imports if each.name not in names]
             edits[node.imports[0].position] = ends[node.imports[-1].position], ", ".join(kept)

@@ -33,7 +33,7 @@ class TriggerVariable(NamedTuple):
 
 @cache
 def kinds_of(entity: str, event: str) -> tuple[Kind, ...]:
-    """The kinds of events that an ON clause names. An empty word stands for all."""
+    """The event kinds that an ON clause selects. An empty ``entity`` or ``event`` matches all."""
     return tuple(kind for kind in KINDS if entity in ("", kind[0]) and event in ("", kind[1]))
 
 
@@ -59,7 +59,7 @@ def _entities(events: Events, root: Root, entity: str, event: str) -> list[Any]:
 
 
 def _updates(events: Events, root: Root, entity: str) -> Iterator[tuple[str, Any, dict[str, Any]]]:
-    """Yield whether something was set or removed, of which entity, and what."""
+    """Yield ("set" or "removed", entity, details) for each changed label or property."""
     exists, reference = (
         (root.has_node, NodeRef) if entity == NODE else (root.has_relationship, RelationshipRef)
     )
@@ -138,7 +138,10 @@ def _memgraph_labels(how: str) -> TriggerVariable:
 
 
 def _apoc_properties(entity: str, how: str) -> TriggerVariable:
-    """As in Neo4j, a deletion removes all properties."""
+    """Build APOC's parameter of assigned or removed properties.
+
+    As in Neo4j, deleting an entity counts as removing all of its properties.
+    """
 
     def value(events: Events, root: Root) -> dict[str, list[Any]]:
         found = _properties(events, root, entity, how, entity)
@@ -150,7 +153,10 @@ def _apoc_properties(entity: str, how: str) -> TriggerVariable:
 
 
 def _apoc_labels(how: str) -> TriggerVariable:
-    """As in Neo4j, a deletion removes all labels."""
+    """Build APOC's parameter of assigned or removed labels.
+
+    As in Neo4j, deleting a node counts as removing all of its labels.
+    """
 
     def value(events: Events, root: Root) -> dict[str, list[Any]]:
         groups = _labels(events, root, how)

@@ -111,9 +111,9 @@ class _Arguments:
         return found
 
     def with_maps(self, values: tuple[Any, ...], source: Any) -> list[Any]:
-        """The complete values, with the properties of an entity where a map is declared.
+        """Like ``complete``, but replace an entity given for a MAP argument by its properties.
 
-        ``source.root`` is asked only for an entity, because pending writes are applied then.
+        ``source.root`` is accessed only for such an entity, because that applies pending writes.
         """
         found = self.complete(values)
         for place in self.maps:
@@ -130,9 +130,9 @@ def _as_map(value: Any, source: Any) -> Any:
 
 
 def _misfit(value: Any, declared: str) -> Any:
-    """The value, or the first element in it, that has another type than is declared.
+    """Return the value or first list element that violates the declared type, else None.
 
-    Null has every type. Durations and points are tuples in Python, but no lists.
+    Null fits every type. Durations and points are Python tuples, but do not count as lists.
     """
     if value is None or declared == "ANY":
         return None
@@ -170,7 +170,8 @@ class Namespace:
         self.aggregates: dict[str, Collected] = {}
         self.descriptions: list[Description] = []
         self.procedures: dict[str, Procedure] = {}
-        # The implementations of functions (with their call options) and procedures, for aliases.
+        # The raw implementations by name, from which Memgraph's aliases are declared. ``sources``
+        # has the functions with their options, and ``steps`` has the procedures.
         self.sources: dict[str, tuple[Callable[..., Any], dict[str, Any]]] = {}
         self.steps: dict[str, Callable[..., Any]] = {}
 
@@ -269,13 +270,13 @@ class Namespace:
         runs_statements: bool = False,
         gives_chunks: bool = False,
     ) -> Callable[[AnyFunction], AnyFunction]:
-        """Declare a procedure: a function of a ``Call`` and the arguments that gives tuples.
+        """Declare a procedure whose implementation takes ``(call, *arguments)`` and yields rows.
 
-        With ``gives_chunks`` it gives its rows as chunks of columns instead.
+        Rows are tuples, or chunks of columns if ``gives_chunks`` is set.
         """
         head, _, result = signature.partition(") :: (")
         name, _, inner = head.rstrip(")").partition("(")
-        if not result:  # one without columns
+        if not result:  # a procedure without output columns
             inner = signature.partition("(")[2].removesuffix(")")
         arguments = _Arguments(name, inner)
         columns = _Arguments(name, result.removesuffix(")"))
@@ -309,7 +310,7 @@ class Namespace:
 
 
 def _kind(type: str) -> str:
-    """A type as ``syntax/kinds.py`` names it."""
+    """Translate a Cypher type such as ``LIST<NODE>`` to the engine's name, ``list of node``."""
     if type.startswith("LIST<"):
         inner = _kind(type[5:-1])
         return "list" if inner == "any" else f"list of {inner}"

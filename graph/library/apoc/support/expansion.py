@@ -48,7 +48,7 @@ _PRUNED = _FilterVerdict(False, False)
 
 @dataclass(frozen=True, slots=True)
 class _LabelFilter:
-    """One step of a filter of labels; a label may be several, as in ``A:B``."""
+    """One step of a label filter. An entry such as ``A:B`` requires all of its labels."""
 
     allowed: tuple[tuple[str, ...], ...] = ()
     denied: tuple[tuple[str, ...], ...] = ()
@@ -178,10 +178,14 @@ class Expansion:
         return self.end_nodes | self.terminators | self.allowed | self.denied
 
     def is_search(self, start_count: int) -> bool:
-        """Whether this visits each node once, with the same filters at each level after 0."""
+        """Whether the expansion can run as a plain graph search instead of enumerating paths.
+
+        For that it must visit each node once, and use the same filters at every depth above 0.
+        """
         stops_late = self.min_level > 1 and bool(self.terminators or self.labels[0].terminators)
         is_uniform = len(self.steps) == len(self.labels) == 1 and not stops_late
-        # Depth first, one start may be reached from another, and is then filtered like any node.
+        # A depth-first search may reach one start node from another, and then filters it like any
+        # other node. So it qualifies only with a single start.
         starts_first = self.breadth_first or start_count == 1
         return self.uniqueness == "NODE_GLOBAL" and starts_first and is_uniform
 
@@ -256,7 +260,8 @@ def expand(
         return stored if allowance is None else partial(allowance.incident, stored)
 
     def add(paths: Iterable[PathRef]) -> None:
-        # Depth first, a path is marked only when it is popped: a longer one may get there first.
+        # A depth-first search marks a path's end as visited only when it pops the path, because a
+        # longer path may reach the same end first.
         added = list(filter(seen.fresh, paths)) if wanted.breadth_first else list(paths)[::-1]
         call.budget.charge(sum([_PATH_BYTES + 16 * len(path.nodes) for path in added]))
         waiting.extend(added)
@@ -282,7 +287,7 @@ def _longer(
     expander: Callable[..., Expander], path: PathRef, wanted: Expansion
 ) -> Iterator[PathRef]:
     """Yield the path extended by each relationship that the filter allows at its end."""
-    # No path goes back at once by the relationship that it came by.
+    # A path never turns straight back over its last relationship.
     taken = set(path.relationships[-1:])
     for step in wanted.steps_at(len(path.relationships)):
         relationships, others = expander(step.direction, step.types)(path.nodes[-1])

@@ -39,7 +39,7 @@ def steps_of(text: str | None) -> list[TypeAndDirection]:
     """Parse a relationship filter such as ``KNOWS>|<LIKES|HATES``. An empty one allows all."""
     found = []
     for part in (text or "").split("|"):
-        inward, outward = "<" in part, ">" in part  # before or behind the name
+        inward, outward = "<" in part, ">" in part  # the arrow may precede or follow the name
         direction = "both" if inward == outward else "in" if inward else "out"
         plain = part.strip().strip("<>: ").strip("`")
         found.append(TypeAndDirection(plain or None, direction))
@@ -47,7 +47,7 @@ def steps_of(text: str | None) -> list[TypeAndDirection]:
 
 
 def ways_of(steps: list[TypeAndDirection]) -> tuple[Way, ...]:
-    """A relationship filter in the form that searches take."""
+    """Convert a relationship filter to the ``Way`` tuples of ``graph/traversal``."""
     return tuple([Way(step.direction, step.types) for step in steps])
 
 

@@ -1,4 +1,4 @@
-"""Runs an expansion that visits each node once as a search of ``graph/traversal``.
+"""Runs ``apoc.path`` expansions with NODE_GLOBAL uniqueness as searches of ``graph/traversal``.
 
 Other expansions, such as sequences and small ones with filters, have their paths listed by
 ``expansion.py``.
@@ -29,21 +29,23 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["expanded_nodes", "expanded_paths"]
 
-# Paths become objects in pieces of this many steps.
+# Paths are converted to Python objects in batches of about this total length.
 _PIECE_STEPS_MAX = 1 << 14
-# Listing this many steps costs about as much as the smallest search with filters.
+# Enumerating paths one by one over this many relationships costs about as much as the smallest
+# vectorized search with filters.
 _LISTED_STEPS_MAX = 320
 
 
 def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[PathRef]:
-    """The paths of an expansion, in its order."""
+    """Yield the paths of an expansion, breadth first or depth first as configured."""
     if not wanted.is_search(len(start)):
         yield from expand(call, start, wanted)
         return
     if (few := _few_paths(call, start, wanted)) is not None:
         yield from few
         return
-    held = HeldMemory(call.budget)  # the caller collects the paths of a chunk
+    # The paths stay charged, because the caller buffers a whole chunk of them.
+    held = HeldMemory(call.budget)
     for tree, places in _search(call, start, wanted, with_paths=True):
         for piece in pieces(tree.depths[places] + 1, _PIECE_STEPS_MAX):
             paths = tree.paths(places[piece])
@@ -54,7 +56,7 @@ def expanded_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> I
 def expanded_nodes(
     call: Call, start: Sequence[NodeRef], wanted: Expansion, *, with_lengths: bool
 ) -> Iterator[tuple[IntArray, IntArray]]:
-    """The last nodes of an expansion's paths, and perhaps their lengths. No piece is empty."""
+    """Yield non-empty batches of the paths' end nodes, with their lengths if requested."""
     if not wanted.is_search(len(start)):
         paths, size = expand(call, start, wanted), 1
     elif (few := _few_paths(call, start, wanted)) is not None:
@@ -70,7 +72,7 @@ def expanded_nodes(
 
 
 def _few_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> list[PathRef] | None:
-    """All paths of a small expansion with filters, or None if a search is cheaper."""
+    """Enumerate a small filtered expansion directly; None if a vectorized search is cheaper."""
     if len(start) > _LISTED_STEPS_MAX or not (wanted.has_label_filter or wanted.listed_nodes):
         return None
     used_bytes = call.budget.used_bytes
@@ -85,7 +87,7 @@ def _few_paths(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> list[
 def _search(
     call: Call, start: Sequence[NodeRef], wanted: Expansion, *, with_paths: bool
 ) -> Iterator[tuple[SearchTree, IntArray]]:
-    """Trees, each with the places of further results."""
+    """Run the search. Yield its tree as it grows, with the indexes of the new result nodes."""
     starts, ways, left = ids_of(start), ways_of(wanted.steps[0]), wanted.limit
     filters = None
     if wanted.has_label_filter or wanted.listed_nodes:
@@ -117,13 +119,13 @@ class _NodeFilters:
         self._listed = np.array(sorted(wanted.listed_nodes), dtype=np.int64)
 
     def allows(self, here: IntArray, ids: IntArray, there: IntArray) -> BoolArray:
-        """A step needs a node that paths go on from, and one that is not pruned."""
+        """Allow a step if paths may continue from ``here``, and ``there`` is not pruned."""
         verdicts = self.verdicts(np.concatenate((here, there)))
         left, reached = verdicts[: len(ids)], verdicts[len(ids) :]
         return left[:, 1] & (reached[:, 0] | reached[:, 1])
 
     def verdicts(self, nodes: IntArray) -> BoolArray:
-        """A row for each node: whether a path to it is a result, and whether it goes on."""
+        """Return two booleans per node: may a result path end here, and may paths continue?"""
         verdicts = self._at_depth(nodes, max(self._wanted.min_level, 1))
         if (is_start := among(nodes, self._starts)).any():
             verdicts[is_start] = self._at_depth(nodes[is_start], 0)

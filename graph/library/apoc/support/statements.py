@@ -1,7 +1,7 @@
 """Statements that run within another one: those of ``apoc.cypher``, ``apoc.when`` and ``apoc.do``.
 
-They read and change the same transaction, and share its limits and its user's rights. What a
-statement is given as parameters it may also use as variables, like in Neo4j.
+They read and change the same transaction, and share its limits and its user's rights. As in Neo4j,
+their parameters are also available as variables.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ def run_statement(
 
 
 def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
-    """A statement that may run within the one of ``context``, prepared by the engine.
+    """Prepare a nested statement, to be run within the statement of ``context``.
 
     Raises:
         GraphError: it is wrong, or it changes the graph where only reading is allowed.
@@ -80,7 +80,7 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
 
 
 def _names_default_database(text: str) -> bool:
-    """Whether a statement has the only USE clause that the parser lets pass."""
+    """Whether a statement has ``USE neo4j`` or ``USE memgraph``. The parser refuses others."""
     if "use" not in text.lower():
         return False
     words = pairwise(value.lower() for value in tokenize(text).values)

@@ -25,7 +25,10 @@ _ENTITIES: tuple[tuple[Any, str], ...] = (
 
 
 def apoc_type(value: Any, *, of_value: bool = False) -> str:
-    """The name for a type of ``property_types.py``, or (``of_value``) for that of a value."""
+    """Return APOC's name for a type of ``property_types.py``.
+
+    With ``of_value``, the argument is not a type but a value, whose type is named.
+    """
     if not of_value:
         return _OTHERS.get(value, value)
     if value is None:

@@ -1,7 +1,7 @@
 """Equality, conversions and size limits of values, shared by APOC's functions.
 
-A list finds its elements as DISTINCT does: 1 is 1.0, and lists and maps are equal by content. Null
-is one element of a set, and equals nothing that is looked for.
+List elements are compared as by DISTINCT: 1 equals 1.0, and lists and maps are equal by content.
+Deduplication treats all nulls as one element, but a search for null finds nothing.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ __all__ = [
 
 
 def identity(value: Any) -> Any:
-    """A key that two values share exactly if they are the same element of a set."""
+    """A hashable key that is equal for two values exactly if DISTINCT treats them as equal."""
     return group_key(value)
 
 
