@@ -1,10 +1,13 @@
-"""How an early step keeps the rows for which it fails (``planner/matching/rechecks.py``).
+"""Defers the errors of predicates that the planner has moved to an earlier place in the plan.
 
-An expression fails for a whole chunk, so the step halves the chunk to find the rows at fault. It
-notes in the run's context that it has kept such rows. Until then, every recheck lets rows pass
-without evaluating anything.
+Such an *early* step sees rows that may never match the whole pattern. So it keeps a row that causes
+an error, and a later *recheck* evaluates the predicate again (``planner/matching/rechecks.py``).
 
-Generated code never keeps a failed row. It gives up its run, and the operators take over.
+An error aborts the evaluation of a whole chunk, so the step bisects the chunk to find the rows at
+fault. It notes in the run's context that it has kept such rows. Until then, every recheck lets rows
+pass without evaluating anything.
+
+Generated code never keeps a failed row. It falls back to the operators.
 """
 
 from __future__ import annotations
@@ -38,8 +41,8 @@ __all__ = [
 
 # Stands for a lookup value that could not be computed.
 FAILED = object()
-# Filters halve chunks until a run has met this many errors, which isolates a single bad row. Where
-# bad rows are many, the recheck is the cheaper way to decide their neighbours.
+# A filter bisects failing chunks until the run has had this number of errors, which is enough to
+# isolate one bad row. With many bad rows, it is cheaper to pass whole slices on to the recheck.
 _FILTER_ERRORS_MAX = 16
 
 _Result = TypeVar("_Result")
@@ -47,7 +50,7 @@ _Result = TypeVar("_Result")
 
 def defer_error(execution: Execution) -> None:
     """Count an error of an early step, which turns on the rechecks of this run."""
-    execution.budget.before_long_step()  # generated code has no rechecks, and ends here
+    execution.budget.before_long_step()  # generated code has no rechecks, so it falls back here
     cache = execution.context.cache
     cache[defer_error] = cache.get(defer_error, 0) + 1
 
@@ -104,9 +107,10 @@ def lookup_values(
     chunk: Chunk,
     execution: Execution,
 ) -> list[Any]:
-    """The value of each row. For an early lookup, ``FAILED`` takes the place of an error.
+    """Evaluate a lookup key for each row. In an early lookup, an error gives ``FAILED``.
 
-    A failed row that the ``remainder`` excludes gets null instead, which saves its candidates.
+    If the ``remainder`` of the pattern cannot match a failed row, that row gets null instead. This
+    saves scanning all candidates for it.
     """
 
     def compute(rows: Chunk) -> list[Any]:

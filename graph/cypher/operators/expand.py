@@ -1,8 +1,8 @@
 """Expansion over one relationship, and checks of relationships that are bound already.
 
-The store expands many nodes in one call. How many rows come out is known only afterwards, so an
-input chunk whose nodes have many relationships is split first, by degree: the arrays of one call
-stay below ``PIECE_ENTRIES_MAX`` but for a single node with more than that.
+The store expands many nodes in one call. The number of output rows is known only afterwards, so an
+input chunk whose nodes have many relationships is split first, by degree. The arrays of one call
+stay below ``PIECE_ENTRIES_MAX``, unless a single node has more relationships than that.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ def differs(
 
 
 def _by_position(vector: Vector) -> list[Vector]:
-    """Many short lists as a column for each position, and any other column as it is."""
+    """Split many short lists into one column per position. Other columns stay unchanged."""
     if not isinstance(vector, ListVector) or len(vector) < NESTED_ROWS_MIN:
         return [vector]
     width = int(vector.sizes.max())
@@ -132,7 +132,7 @@ class ExpandOperator(Operator):
     ) -> None:
         """``names`` is an expression for the types, which a filter above checks again."""
         self.names = names
-        # Columns of the input that nobody above asks for; set while the plan is compiled.
+        # The input columns that no later operator reads. The compiler sets this.
         self.dropped: frozenset[str] = frozenset()
         self.input = input
         self.source = source
@@ -176,7 +176,7 @@ class ExpandOperator(Operator):
             yield chunk.slice(start, stop), ids[start:stop], given_names(values[start]) or None
 
     def _begin(self, chunk: Chunk) -> tuple[Chunk, IntArray]:
-        """The rows that have a node to begin with, and the nodes."""
+        """Drop the rows whose source node is null; return the other rows and their node ids."""
         ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
         if valid is None:
             return chunk, ids
@@ -390,7 +390,7 @@ def _between(
 
 
 class BoundRelationshipOperator(Operator):
-    """A bound relationship as a pattern: its ends are bound, or checked if they are bound."""
+    """Matches a relationship that is already bound: binds its end nodes, or checks bound ones."""
 
     __slots__ = (
         "direction",
@@ -542,7 +542,7 @@ class BoundRelationshipsOperator(Operator):
             yield int(ids[row]), int(ids[row])
 
     def _chains(self, root: GraphReads, value: Any) -> Iterator[tuple[int, int]]:
-        """(first node, last node) of the ways in which the list is a chain."""
+        """Yield (first node, last node) for each way in which the relationships form a path."""
         if value is None:
             return
         if not isinstance(value, (list, tuple)):

@@ -1,8 +1,8 @@
 """The operator of ``Gather``: it has workers run the parts of its input, and yields their rows.
 
-Rows leave in the order of the parts, whichever ends first, so the answer does not depend on the
-workers. The statement's thread keeps each worker supplied, and runs a part itself if that has come
-back undone or if there is no worker.
+Rows are output in the order of the parts, no matter which part finishes first, so the answer does
+not depend on the workers. The statement's thread keeps each worker supplied. It runs a part itself
+if a worker has returned the part unfinished, or if there is no worker.
 
 The memory of all parts counts towards the statement's limit. While the statement waits, it sums
 their memory. If the sum exceeds its remaining budget, it stops the workers and runs the rest
@@ -39,7 +39,7 @@ from rayft.graph.values.vector import Chunk, Kind
 
 __all__ = ["DividedRun", "GatherOperator", "NotDivided", "Task"]
 
-# Parts for each worker. Fewer are made where each repeats some work.
+# The number of parts per worker if parts repeat no work, and if they do; and the limit in total.
 _LINEAR_PARTS, _OTHER_PARTS, _PARTS_MAX = 16, 4, 1_024
 # A part takes a millisecond or two to begin, and so should not be shorter than this.
 _PART_SECONDS_MIN = 0.015
@@ -69,7 +69,7 @@ class Task(Struct, array_like=True):
 class DivisionTrial(Protocol):
     """Decides from the middle part whether dividing pays. Its methods raise ``NotDivided``."""
 
-    is_doubtful: bool  # no other part is begun before that one has been judged
+    is_doubtful: bool  # if set, no other part starts until the middle part has been judged
 
     def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
         """Called repeatedly while the trial part, one of ``count``, is still running."""
@@ -93,8 +93,8 @@ class DividedRun:
     thread_seconds: Callable[[], float]
     trial: DivisionTrial | None  # None: the statement is divided whether that pays or not
     seconds: float  # the time of a serial run; 0 if unknown
-    workers_seconds: float = 0.0  # of processor time
-    stops: list[_Flag] = field(default_factory=list)  # of each gather
+    workers_seconds: float = 0.0  # the total processor time of the workers
+    stops: list[_Flag] = field(default_factory=list)  # the stop flag of each gather
 
     def close(self) -> None:
         """Stop all parts, also those of a gather that an error above it has left suspended."""
@@ -115,7 +115,8 @@ class GatherOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         gathering = _Gathering(self, execution.limited(0))
         advice = execution.budget.advice
-        if lists_long_paths(self.plan.input):  # this thread waits, and does not see the listing
+        # The workers list the paths, so this thread must set the advice for a limit error itself.
+        if lists_long_paths(self.plan.input):
             execution.budget.advice = LISTING_ADVICE
         try:
             yield from gathering.rows()
@@ -168,12 +169,12 @@ class _GatherPart:
 
 
 class _Gathering:
-    """One run of a ``GatherOperator``. Workers only call ``new_run``, and read the rest."""
+    """One run of a ``GatherOperator``. Workers change its state only through ``new_run``."""
 
     def __init__(self, operator: GatherOperator, execution: Execution) -> None:
         self.input, self._operator, self._execution = operator.input, operator, execution
         self.shared: DividedRun = execution.context.cache[DividedRun]
-        self.is_stopped = _Flag()  # no worker is to go on
+        self.is_stopped = _Flag()  # tells all workers to stop
         self.shared.stops.append(self.is_stopped)
         self._size = max(self.shared.queue.size, 1)
         self._caches: dict[str, dict[object, object]] = {}
@@ -240,7 +241,10 @@ class _Gathering:
         trial.judge(plan, len(parts), outcome)
 
     def _check_keys(self) -> None:
-        """Raise ``NotDivided`` unless the unique keys tell all first nodes apart."""
+        """Raise ``NotDivided`` unless the plan's unique keys identify every scanned node.
+
+        Each node must have an integer or a string for each of these properties.
+        """
         plan, root = self._operator.plan, self._execution.context.root
         for ids in pages_of(root, plan.entity, plan.label) if plan.unique_keys else ():
             self._execution.budget.check()
@@ -263,7 +267,7 @@ class _Gathering:
         budget.returned(outcome.values_bytes, holdings)
 
     def _supply(self, needed: _GatherPart | None) -> None:
-        """Put parts into the queue, so that each worker has one more than it runs."""
+        """Queue parts until each worker has one running and one waiting."""
         queue, parts = self.shared.queue, self._parts
         room = 2 * queue.size
         if room and needed is not None and not needed.is_put:
@@ -278,7 +282,7 @@ class _Gathering:
     def _await(
         self, needed: _GatherPart, watch: Callable[[], None] = lambda: None
     ) -> PartOutcome | None:
-        """Wait for a part. None: it is left to this thread."""
+        """Wait for a part's result. None means that this thread must run the part itself."""
         budget, charged = self._execution.budget, 0
         try:
             while not needed.is_back:

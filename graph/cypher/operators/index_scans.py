@@ -217,7 +217,7 @@ class IndexSeekOperator(_RowsOperator):
 
 
 def _everything(execution: Execution, index: IndexInfo) -> Iterator[IntArray]:
-    """Yield all entities with the index's label or type, where it cannot answer."""
+    """Yield all entities with the index's label or type, for a lookup that it cannot serve."""
     sizes = page_sizes(execution)
     start: int | None = 0
     while start is not None:
@@ -226,7 +226,7 @@ def _everything(execution: Execution, index: IndexInfo) -> Iterator[IntArray]:
 
 
 class IndexInOperator(_RowsOperator):
-    """Index equality for every different member of a list."""
+    """Serves ``property IN list`` by one index lookup for each distinct list element."""
 
     __slots__ = ()
 

@@ -31,7 +31,7 @@ _NO_CODE = -1
 
 
 class JoinTable:
-    """Rows by their keys, which are equal exactly where Cypher's ``=`` is true."""
+    """A hash join's table of rows by key. Keys match exactly if Cypher's ``=`` is true."""
 
     __slots__ = ("_codes", "_counts", "_integers", "_rows", "_starts")
 
@@ -43,11 +43,12 @@ class JoinTable:
             integers, codes = numbered(keys[0].data.take(rows))
             self._integers = Vector(keys[0].kind, integers)
         else:
-            codes = _mapped(self._codes.setdefault, _hashable(keys), count())  # each first row
+            # The code of a key is the number of the first row that has it.
+            codes = _mapped(self._codes.setdefault, _hashable(keys), count())
             rows = np.flatnonzero(codes != _NO_CODE)
             codes = codes.take(rows)
         self._rows = rows.take(np.argsort(codes, kind="stable"))
-        self._counts = np.append(np.bincount(codes), 0)  # the last is that of ``_NO_CODE``
+        self._counts = np.append(np.bincount(codes), 0)  # the extra 0 serves ``_NO_CODE`` (-1)
         self._starts = self._counts.cumsum() - self._counts
 
     @staticmethod
@@ -56,7 +57,7 @@ class JoinTable:
         return len(keys[0]) * (_ARRAY_BYTES if _are_integers(keys) else _ENTRY_BYTES)
 
     def matches(self, keys: Sequence[Vector], most: int) -> Iterator[tuple[IntArray, IntArray]]:
-        """The rows of ``keys`` and of the table that are equal, in order, ``most`` at a time."""
+        """Yield matching (probe rows, table rows) in probe order, up to ``most`` per batch."""
         if self._integers is None:
             codes = _mapped(self._codes.get, _hashable(keys), repeat(_NO_CODE))
         else:
@@ -67,7 +68,7 @@ class JoinTable:
 
 
 def _mapped(code: Callable[[Any, int], int], keys: list[Any], defaults: Iterator[int]) -> IntArray:
-    """The code of each key. Other threads run between two slices."""
+    """Look up the code of each key, in slices so that other threads can run in between."""
     found, codes = np.empty(len(keys), np.int64), map(code, keys, defaults)
     for start in range(0, len(keys), SLICE_KEYS):
         some = found[start : start + SLICE_KEYS]
@@ -91,7 +92,7 @@ def _places(integers: Vector, keys: Vector) -> IntArray:
 
 
 def _as_kind(value: Any, kind: Kind) -> Any:
-    """The value of that kind which equals this one, as 1 does 1.0; None if there is none."""
+    """Convert a value to an equal one of ``kind``, such as 1.0 to 1; None if there is none."""
     if type(value) is float and value.is_integer() and -(2**63) <= value < 2**63:
         value = int(value)
     return value if type(value) is _INTEGER_KINDS[kind] else None

@@ -34,14 +34,19 @@ class _BuildSide:
 
     rows: Chunk | None
     size_bytes: int
-    writes: int  # the steps that the statement had applied when they were read
+    writes: int  # the number of write steps that had been applied when the rows were read
     table: JoinTable | None = None
-    spilled: Sorter | None = None  # has the rows in place of ``rows``, by hash if there are keys
-    failed: list[Chunk] = field(default_factory=list)  # the rows whose early key has failed
+    # Replaces ``rows`` after spilling. If the join has keys, it is sorted by their hash.
+    spilled: Sorter | None = None
+    failed: list[Chunk] = field(default_factory=list)  # rows for which an ``_EarlyKey`` raised
 
 
 class _EarlyKey(Compiled):
-    """A key for one run of an early join. A row for which it fails gets null, and is set aside."""
+    """A join key whose errors are deferred (``deferred_errors.py``), for one run of the join.
+
+    A row that causes an error gets a null key. It is added to ``failed``, unless the rest of the
+    pattern excludes it.
+    """
 
     __slots__ = ("execution", "failed", "key", "remainder")
 
@@ -69,10 +74,10 @@ class _EarlyKey(Compiled):
 
 
 def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()) -> _BuildSide:
-    """The rows of an input that depends on no row. The caller releases ``size_bytes``.
+    """Materialize the uncorrelated right side of a join. The caller releases ``size_bytes``.
 
-    An inner plan runs again for each chunk of outer rows. It reads them only once, unless the
-    statement writes in between.
+    A join in a subquery runs again for each chunk of outer rows. Its right side is then cached, and
+    is read again only if the statement has written in between.
     """
     budget, cache = execution.budget, execution.context.cache
     writes = 0 if execution.writer is None else execution.writer.applied
@@ -96,16 +101,16 @@ def _hold(right: Operator, execution: Execution, keys: tuple[Compiled, ...] = ()
         held = _BuildSide(
             concat_chunks(rows.held) if rows.held else None, budget.used_bytes - before, writes
         )
-    # Generated code writes to an overlay in place of a root, and its writes are not counted here.
+    # Do not cache for generated code: it writes to an overlay, which ``writes`` does not count.
     if execution.partition is not None and not isinstance(execution.context.root, Overlay):
         cache[right, "held"] = held
     return held
 
 
 class CartesianOperator(Operator):
-    """Every input row with every row of ``right``; the right side is held.
+    """Joins every input row with every row of ``right``, which is materialized.
 
-    Below a LIMIT, the first input row gets the rows of ``right`` while they are found.
+    Below a LIMIT, the rows of ``right`` are streamed for the first input row instead.
     """
 
     __slots__ = ("input", "right")
@@ -137,15 +142,16 @@ class CartesianOperator(Operator):
                 for found in cross(chunk, held.rows, execution.chunk_rows):
                     execution.budget.check()
                     yield found
-        finally:  # a LIMIT or EXISTS may leave this run, and begin another
+        finally:  # a LIMIT or EXISTS may abandon this generator, and start another
             execution.budget.release(0 if held is None else held.size_bytes)
 
 
 class HashJoinOperator(Operator):
-    """Input rows with the rows of ``right`` whose keys are equal; null equals nothing.
+    """Joins input rows with the rows of ``right`` that have equal keys. Null equals nothing.
 
-    In an early join, a row whose key fails is paired with all rows of the other side, unless the
-    rest of the pattern excludes it.
+    With ``Timing.EARLY``, errors in keys are deferred (``deferred_errors.py``). A row whose key
+    raises an error is paired with all rows of the other side, unless the rest of the pattern
+    excludes it.
     """
 
     __slots__ = ("input", "left_keys", "remainder", "right", "right_keys", "timing")

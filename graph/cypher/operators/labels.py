@@ -1,9 +1,9 @@
 """Scans by dynamic labels and dynamic relationship types.
 
-Nodes are found by the ordinary scans and index lookups, run on each chunk of the input: one for
-each label. A node that has several of the labels is given by the first of them only, which is seen
-from its labels, so that nothing found needs to be remembered. Rows that ask for many different
-names share one scan.
+Nodes are found by the ordinary scans and index lookups, with one for each label and input chunk. A
+node with several of the labels is returned only for the first: later scans skip the nodes that have
+an earlier label, so no set of seen nodes is needed. If the rows ask for many different names, they
+share one scan.
 """
 
 from __future__ import annotations
@@ -135,7 +135,7 @@ class DynamicLabelOperator(Operator):
                 yield from _kept(found, ~_any_label(root, ids, names[:number]))
 
     def _labelled(self, execution: Execution, chunk: Chunk, label: str | None) -> Iterator[Chunk]:
-        """Each row with the nodes of a label that may have the properties asked for."""
+        """Join each row with the nodes of a label. A later filter checks their properties."""
         rows = ArgumentOperator()
         rows.number = -1
         inner = replace(execution, argument=chunk)
@@ -151,7 +151,7 @@ class DynamicLabelOperator(Operator):
             yield from NodeScanOperator(rows, self.variable, label).run(inner)
 
     def _joined(self, execution: Execution, chunk: Chunk, label: str | None) -> Iterator[Chunk]:
-        """Without an index: one scan for all rows, which are found by their values."""
+        """Scan the label once, and hash-join its nodes with the rows by their property values."""
         context, size = execution.context, execution.chunk_rows
         columns = {key: value.evaluate(chunk, context) for key, value in self.values.items()}
         wanted: dict[Any, list[int]] = {}
@@ -188,7 +188,8 @@ class DynamicTypeOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in self.input.stream(execution):
-            wanted: dict[str | None, list[int]] = {}  # rows by type; all of no names is any type
+            # The rows that ask for each type. None means any type, which ``$all([])`` asks for.
+            wanted: dict[str | None, list[int]] = {}
             for row, value in enumerate(boxed(self.names.evaluate(chunk, execution.context))):
                 for name in given_names(value) or (None,) * self.every:
                     wanted.setdefault(name, []).append(row)

@@ -64,9 +64,10 @@ class MemoShape:
 class _Memo:
     """The cached rows of the keys seen so far.
 
-    Each key has a code. The rows of a *bucket* lie together: those of a code, or with an equality,
-    those of a code and a value. The memo holds as long as its ``basis`` consists of the same
-    objects.
+    Each key has an integer code. The cached rows are stored by *bucket*. A bucket is a code, or a
+    pair of a code and a join value if the plan has an equality condition. ``basis`` lists the
+    objects that the codes refer to by identity, and the cache is valid only while those stay the
+    same.
     """
 
     def __init__(self, key_count: int, basis: Sequence[Any], writes: int) -> None:
@@ -75,7 +76,7 @@ class _Memo:
         self.pairs = Grouper(2, keeps_keys=False)
         self.asked_rows = self.rows_bytes = 0
         self.is_given_up = False
-        # By code: 0 if its rows are not known, and else one more than their number.
+        # For each code, the number of its cached rows plus 1, or 0 if it is not cached.
         self.known: IntArray = np.zeros(0, np.int64)
         self._starts: IntArray = np.zeros(0, np.int64)
         self._counts: IntArray = np.zeros(0, np.int64)
@@ -96,7 +97,7 @@ class _Memo:
         return codes
 
     def add(self, buckets: IntArray, rows: Chunk) -> None:
-        """Hold all rows of some buckets that had none."""
+        """Cache ``rows``, each in its entry of ``buckets``. These buckets must be empty."""
         order, pieces = np.argsort(buckets, kind="stable"), self._pieces
         buckets = buckets.take(order)
         heads = np.flatnonzero(np.diff(buckets, prepend=-1))
@@ -107,7 +108,7 @@ class _Memo:
             pieces[-2:] = [concat_chunks(pieces[-2:])]
 
     def rows(self, buckets: IntArray, sizes: Iterator[int]) -> Iterator[tuple[IntArray, Chunk]]:
-        """The rows of some buckets in their order, each with the place of its bucket."""
+        """Yield the cached rows of ``buckets`` in order, each with its index in ``buckets``."""
         starts = self._starts.take(buckets)
         for some, offsets, counts in segments(self._counts.take(buckets), sizes):
             owners = np.arange(some.start, some.stop).repeat(counts)
@@ -139,7 +140,8 @@ class MemoizeOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         budget, context = execution.budget, execution.context
-        # An inner plan runs again for each chunk. Writes to an overlay are not counted.
+        # In a subquery this operator runs again for each outer chunk, so the cache is kept between
+        # runs. That is unsafe on an overlay, whose writes are not counted.
         is_kept = execution.partition is not None and not isinstance(context.root, Overlay)
         memos = context.cache if is_kept else {}
         may_stop = execution.soon and not self.shape.is_single
@@ -173,7 +175,7 @@ class MemoizeOperator(Operator):
     def _looked_up(
         self, execution: Execution, chunk: Chunk, memos: dict[Any, _Memo]
     ) -> Iterator[tuple[IntArray, Chunk]] | None:
-        """The same rows from the memo; None if it does not pay or has no room."""
+        """Like ``_computed``, but through the cache; None if caching does not pay or fit."""
         memo = memos.get(self)
         if memo is not None and memo.is_given_up:
             return None

@@ -1,13 +1,14 @@
-"""Whether an aggregation can finish groups before its input has ended.
+"""Decides whether an aggregation can output groups before its input has ended.
 
-It can if the rows come in the order of a node, and one key tells all such nodes apart: the node
-itself, or a property that a constraint keeps unique. Then no later row belongs to a group of an
-earlier node. So a question about pairs of nodes holds a few groups at a time, and not all of them.
+That is possible if the rows are sorted by a node, and one grouping key identifies that node: the
+node itself, or a property with a uniqueness constraint. No later row can then belong to a group of
+an earlier node. So a query about pairs of nodes holds only a few groups at a time.
 
-A count of matches has one row for each pair of nodes. If the keys tell both nodes apart, each row
-is a group, and none has to be looked up.
+``CountMatches`` outputs one row for each pair of nodes. If the keys identify both nodes, each row
+is its own group, and no hash table is needed.
 
-A constraint lets many nodes lack the property. Once such a node has a group, all groups are kept.
+A uniqueness constraint lets many nodes lack the property. Once such a node has a group, all groups
+are kept until the end.
 """
 
 from __future__ import annotations
@@ -37,10 +38,10 @@ _ORDER_KEEPING = (*_FILTERING, DegreeOperator, ExpandOperator, MemoizeOperator, 
 
 
 class _IdentifyingKeys(NamedTuple):
-    """The grouping keys that may tell some nodes apart, which have all ``labels``.
+    """The grouping keys that may identify a node variable, whose nodes have all ``labels``.
 
-    ``keys`` has the place of each one that is a property of the node, and its name; None for the
-    node itself.
+    ``keys`` has pairs of a position among the grouping keys and a property name. The name is None
+    if the key is the node itself.
     """
 
     labels: tuple[str, ...]
@@ -54,7 +55,11 @@ class _IdentifyingKeys(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class NodeOrder:
-    """The rows of ``source`` ascend by ``node``. No two have the same nodes of ``of_row``."""
+    """Describes an input whose rows come from ``source``, sorted by the column ``node``.
+
+    ``of_node`` has the keys that may identify that node. ``of_row`` has such keys for each of the
+    nodes that together identify a row.
+    """
 
     source: Operator
     node: str
@@ -72,7 +77,7 @@ class NodeOrder:
         return self.of_node.unique_key(schema) if self._holds(execution) else None
 
     def row_keys(self, execution: Execution) -> list[int]:
-        """The places of keys that together tell this run's rows apart; none if there are none."""
+        """The positions of grouping keys that together identify each row, or an empty list."""
         schema = execution.context.root.schema
         found = [at for one in self.of_row if (at := one.unique_key(schema)) is not None]
         return found if len(found) == len(self.of_row) and self._holds(execution) else []
@@ -83,7 +88,7 @@ class NodeOrder:
 
     @staticmethod
     def are_unique(values: Vector) -> bool:
-        """Whether no two nodes can have one of these values of a unique key."""
+        """Whether each value of a uniqueness-constrained key identifies one node, unlike null."""
         if values.kind is Kind.OBJECT:
             return set(map(type, values.data.tolist())) <= {int, str}
         return values.kind is not Kind.FLOAT and not values.null_mask().any()
@@ -110,7 +115,7 @@ def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeO
         return None
     below = input.input
     if type(below) is NodeScanOperator and below.variable == node and below.equal is None:
-        below = below.input  # a count for the nodes of a scan, as in a part of a read
+        below = below.input  # a count that starts from a scan, as in a parallel read
     if type(below) is not ArgumentOperator or node in replaced:
         return None
 

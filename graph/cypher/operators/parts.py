@@ -1,7 +1,7 @@
 """One part of a read: a run of some operators whose first scan gives only a range of ids.
 
-The parts of all ranges have all rows between them, and none twice (``rules/division.py``). A part
-that a worker runs has a budget of its own, and holds its rows until the statement takes them.
+Each row of the read comes from exactly one part (``rules/division.py``). A part that a worker runs
+has a budget of its own, and buffers its rows until the statement takes them.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ __all__ = [
     "pages_of",
 ]
 
-# The first id of a part, and the one before which it ends.
+# A half-open range of ids: (start, stop).
 IdRange = tuple[int, int]
 # A part with a larger result is left to the statement's own thread, which can stream it.
 ROWS_BYTES_MAX = 16 << 20
@@ -67,7 +67,7 @@ class InPartOperator(Operator):
 
 
 def _first_scan(operator: Any) -> Operator:
-    """The lowest operator that can give a range of ids."""
+    """The lowest operator of the plan that can be restricted to a range of ids."""
     found = None
     while operator is not None:
         if isinstance(operator, (InPartOperator, NodeScanOperator, RelationshipScanOperator)):
@@ -78,7 +78,7 @@ def _first_scan(operator: Any) -> Operator:
 
 
 def in_range(operator: Operator, execution: Execution, ids: IdRange) -> Iterator[Chunk]:
-    """The rows of one part of some operators."""
+    """Run a plan with its first scan restricted to the range ``ids``."""
     return operator.stream(replace(execution, part=(_first_scan(operator), *ids)))
 
 
@@ -110,7 +110,8 @@ def id_ranges(execution: Execution, entity: str, label: str | None, count: int) 
         execution.budget.check()
         firsts += ids[-seen % size :: size].tolist()
         seen += len(ids)
-    cuts = firsts[1 :: -(-len(firsts) // count) or 1]  # the total of a view is an estimate
+    # There may be too many cuts, because ``total`` is an estimate in a restricted user's view.
+    cuts = firsts[1 :: -(-len(firsts) // count) or 1]
     return list(zip([0, *cuts], [*cuts, _END], strict=True))
 
 
@@ -125,8 +126,8 @@ class PartOutcome(Struct):
     """The result of one part."""
 
     rows: list[Chunk]
-    values_bytes: int  # of the long strings and lists in the rows
-    seconds: float  # of processor time
+    values_bytes: int  # the size of the long strings and lists in the rows
+    seconds: float  # the processor time that the part took
     measured: dict[int, Measured]  # for PROFILE
 
     def encode(self, *, as_columns: bool = False) -> bytes:
@@ -169,9 +170,10 @@ class PartRun:
                 raise LimitError(
                     "A part of a parallel read has more rows than a worker can buffer."
                 )
-        if has_deferred_error(self._execution):  # its recheck may lie above the part
+        # The recheck that raises it may be outside the part.
+        if has_deferred_error(self._execution):
             raise LimitError("A predicate has failed for a row in a part of a parallel read.")
-        budget.lift()  # lists among the rows ask it for the deadline when they become objects
+        budget.lift()  # lazy lists in the rows still check this budget when they are read later
         measured = {} if profile is None else profile.operators
         return PartOutcome(
             rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured
@@ -181,7 +183,7 @@ class PartRun:
 def _weighed_bytes(chunk: Chunk) -> int:
     """The memory of a chunk with its strings and lists, by a sample of them.
 
-    Stored values are not counted when they are read, since a run in one piece passes them on.
+    The budget does not include stored values that were read, because a serial run streams them.
     """
     rows = np.arange(0, chunk.length, chunk.length // _SAMPLED_ROWS + 1)
     columns = [vector for vector in chunk.columns.values() if vector.kind >= Kind.STRING]

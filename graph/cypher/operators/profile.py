@@ -38,8 +38,8 @@ class Profile:
 
     def __init__(self, clock: Callable[[], float] | None) -> None:
         self.operators: dict[int, Measured] = {}
-        # The divided plan, if that has run. For each gather, the processor seconds of its parts by
-        # worker; the statement's own thread is "".
+        # ``plan`` is the parallel plan, if one has run. ``parts`` has the processor seconds of the
+        # parts, by Gather operator and by worker. The worker "" is the statement's own thread.
         self.plan: Plan | None = None
         self.parts: dict[int, dict[str, list[float]]] = {}
         self._clock = clock
@@ -67,7 +67,7 @@ class Profile:
             yield chunk
 
     def begin(self, plan: Plan | None) -> None:
-        """Forget all measurements, because the divided plan runs, or with None the usual one."""
+        """Reset the measurements for a run of a parallel ``plan``, or of the serial plan (None)."""
         self.plan, self.operators, self.parts = plan, {}, {}
 
     def add_part(self, gather: int, worker: str, seconds: float) -> None:

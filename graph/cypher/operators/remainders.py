@@ -1,4 +1,6 @@
-"""Decides whether the error of a step concerns a match (``planner/matching/remainders.py``).
+"""Decides whether a row that raised an error could match the rest of its pattern.
+
+That rest is called the *remainder* (``planner/matching/remainders.py``).
 
 Nothing here runs before an expression has failed. The search for a match has a limit of work. If it
 reaches that limit, it assumes a match, so that an error is reported and no row is lost silently.
@@ -78,9 +80,10 @@ class RemainderCheck:
         return mask
 
     def check_steps(self, execution: Execution, chunk: Chunk, error: GraphError) -> None:
-        """Raise an error if a match for a search's input rows has a step whose condition fails.
+        """Raise if a match for the rows of ``chunk`` has a step whose predicate raises an error.
 
-        ``error`` is the one that the search has met. If this returns, it may skip all such steps.
+        ``error`` is the error that the search has met. If this method returns, the search may skip
+        all steps that raise errors.
         """
         cache, paths = execution.context.cache, RemainderQuery.CHECKED_PATHS
         if cache.get(self) is chunk:
@@ -110,7 +113,7 @@ class RemainderCheck:
     ) -> list[IntArray] | None:
         """The result column of a plan; None if the plan exceeds the limit of work."""
         budget, limit, found = execution.budget, _WorkLimit(work_max), []
-        budget.before_long_step()  # generated code passes only some columns, and ends here
+        budget.before_long_step()  # generated code passes only some columns, so it falls back here
         operator, rows = self._prepare(query, execution, chunk)
         own = Execution(execution.context.without_cache(), budget, rows, execution.chunk_rows)
         used_bytes = budget.used_bytes

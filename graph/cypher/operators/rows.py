@@ -1,4 +1,4 @@
-"""Operators from rows to rows, without memory of other rows."""
+"""Stateless operators, which process each row independently of the others."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class FilterOperator(Operator):
 
 
 class ExtendOperator(Operator):
-    """Adds columns, all computed from the columns before."""
+    """Adds computed columns. Their expressions see only the input columns, not each other."""
 
     __slots__ = ("input", "items")
 
@@ -145,7 +145,7 @@ class PruneOperator(Operator):
 
 
 class RecallOperator(Operator):
-    """Columns of the outer row that each row belongs to."""
+    """In an inner plan, adds columns from the outer row that each row belongs to."""
 
     __slots__ = ("input", "names")
 
@@ -164,7 +164,8 @@ class RecallOperator(Operator):
 class UnwindOperator(Operator):
     """One row for each element of a list; a value that is no list counts as a list of one.
 
-    ``bounds``: the arguments, if the list is a call of ``range``; such a list is never made.
+    If the list is a call of ``range``, ``bounds`` has its arguments, so that the list need not be
+    built.
     """
 
     __slots__ = ("bounds", "dropped", "input", "source", "variable")
@@ -211,7 +212,7 @@ class UnwindOperator(Operator):
         return Chunk(columns, chunk.length)
 
     def _lists(self, chunk: Chunk, context: Context) -> Vector | range:
-        """The list of each row; a Python range for a single row whose bounds are good."""
+        """Evaluate each row's list. One row's ``range()`` becomes a lazy range if that is safe."""
         if self.bounds is not None and chunk.length == 1:
             values = [boxed(bound.evaluate(chunk, context))[0] for bound in self.bounds]
             step = values[2] if len(values) == 3 else 1
@@ -312,7 +313,8 @@ def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> 
             at = nodes[place].data
             walked.append(singletons(nodes[place]))
         elif step.sizes.any():
-            # A relationship leads from either end to the other by the XOR of the two.
+            # A relationship's far end is ``near ^ source ^ target``, so a running XOR gives all
+            # nodes of the paths.
             sources, targets = root.relationship_ends(step.elements().data)
             changes = np.bitwise_xor.accumulate(np.append(0, sources ^ targets))
             ends = step.sizes.cumsum()
@@ -338,7 +340,7 @@ def _path_objects(root: GraphReads, nodes: list[Vector], steps: list[Vector]) ->
 
 
 def _ends(root: GraphReads, columns: list[list[Any]]) -> dict[int, tuple[int, int]]:
-    """id -> (source, target) of all relationships that stand in lists."""
+    """Map the id of each relationship in a list column to its (source, target)."""
     ids = {r.id for column in columns for v in column if isinstance(v, (list, tuple)) for r in v}
     if not ids:
         return {}
@@ -351,7 +353,10 @@ def _ends(root: GraphReads, columns: list[list[Any]]) -> dict[int, tuple[int, in
 def path_through(
     nodes: list[int | None], steps: list[Any], ends: dict[int, tuple[int, int]]
 ) -> PathRef | None:
-    """The path over ``steps``: relationships, or lists of those whose ``ends`` are given."""
+    """Build a path from ``steps``, each of which is a relationship or a list of relationships.
+
+    ``ends`` has the (source, target) of the relationships in the lists.
+    """
     if any(n is None for n in nodes) or any(s is None for s in steps):
         return None
     at: Any = nodes[0]

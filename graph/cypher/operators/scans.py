@@ -88,7 +88,7 @@ class NodeScanOperator(Operator):
         label: str | None,
         equal: tuple[str, Compiled] | None = None,
     ) -> None:
-        """``equal`` is a key and a value by which nodes with another value may be skipped."""
+        """``equal`` is a property key and value. The scan may skip nodes that do not match it."""
         self.input = input
         self.variable = variable
         self.label = label
@@ -163,7 +163,7 @@ def denoted_id(value: Any, number_of: Callable[[str], int | None]) -> int | None
 
 
 class IdSeekOperator(Operator):
-    """Nodes or relationships by id or element id; a filter above tests the exact form."""
+    """Finds entities by id or element id. A later filter checks the exact predicate."""
 
     __slots__ = ("input", "kind", "many", "remainder", "timing", "value", "variable")
 
@@ -203,7 +203,7 @@ class IdSeekOperator(Operator):
                 yield from self._candidates(execution, chunk, asked)
 
     def _candidates(self, execution: Execution, chunk: Chunk, asked: list[Any]) -> Iterator[Chunk]:
-        """Yield the rows whose value has ``FAILED``, each with all entities."""
+        """Join each row whose id expression raised an error (``FAILED``) with all entities."""
         failed = np.flatnonzero([value is FAILED for value in asked])
         for ids in all_ids(execution, self.kind) if len(failed) else ():
             found = Chunk({self.variable: Vector(self.kind, ids)}, len(ids))
@@ -259,7 +259,7 @@ class RelationshipScanOperator(Operator):
 def with_ends(
     root: GraphReads, ids: IntArray, direction: Direction
 ) -> tuple[IntArray, IntArray, IntArray]:
-    """The left nodes, ids and right nodes of the ways in which relationships fit a direction."""
+    """Orient relationships for a pattern's direction; return (left nodes, ids, right nodes)."""
     sources, targets = root.relationship_ends(ids)
     if direction is Direction.IN:
         return targets, ids, sources

@@ -2,8 +2,8 @@
 
 Sorting gathers its input in a ``Sorter``, which spills what does not fit in memory.
 
-Where outer rows are kept apart (``Execution.partition``), their
-number is the first key, and SKIP and LIMIT count within each.
+In an inner plan (``Execution.partition``), the number of the outer row is the first sort key, and
+SKIP and LIMIT apply to each outer row separately.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ def _sorter(items: SortItems, execution: Execution) -> Sorter:
 
 
 class TopOperator(Operator):
-    """The first rows in order. Holds a few times as many rows as it gives.
+    """Implements ORDER BY with LIMIT. It buffers only a few times as many rows as it returns.
 
     Once it has enough rows, it drops those that come after the last of them without sorting them.
 
@@ -148,7 +148,7 @@ class TopOperator(Operator):
 
 
 def _first_rows(sorter: Sorter, wanted: int) -> Iterator[Chunk]:
-    """The first rows of a sorter, which is closed before the last of them are passed on."""
+    """Yield a sorter's first ``wanted`` rows, and close it before yielding the last chunk."""
     for chunk in sorter.rows(repeat(wanted)) if wanted else ():
         if chunk.length >= wanted:
             sorter.close()
@@ -202,7 +202,7 @@ def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None
             less, equal = less | (equal & (a < b)), equal & (a == b)
     else:
         data, value = vector.data, one.data
-        if value[0] != value[0]:  # NaN; other values that are NaN are greater, as they should be
+        if value[0] != value[0]:  # the bound is NaN; a NaN in ``data`` correctly counts as greater
             return None
         if vector.kind is Kind.STRING and nulls is not None and nulls.any():
             data = np.where(nulls, value, data)
@@ -211,18 +211,18 @@ def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None
 
 
 class Window:
-    """SKIP and LIMIT over a stream of chunks; one for each number in a partition."""
+    """Applies SKIP and LIMIT to a stream of chunks, separately for each outer row."""
 
     def __init__(self, skips: list[int] | None, limits: list[int] | None) -> None:
         self.skips = skips
         self.limits = limits
-        self._open = sum(map(bool, limits or ()))  # limits that are not reached
+        self._open = sum(map(bool, limits or ()))  # the number of limits not yet reached
 
     def finished(self) -> bool:
         return self.limits is not None and not self._open
 
     def apply(self, chunk: Chunk, partition: str | None) -> Chunk | None:
-        """The part of the next chunk that is inside, or ``None``."""
+        """The rows of the next chunk that SKIP and LIMIT let through, or None."""
         if partition is not None:
             return self._apply_each(chunk, chunk.columns[partition].data)
         start, stop = self._bounds(0, chunk.length)
@@ -250,7 +250,7 @@ class Window:
         counts, bounds = np.bincount(places), []
         for number, rows in zip(met.tolist(), counts.tolist(), strict=True):
             bounds.append(self._bounds(number, rows))
-        ranks = np.empty(chunk.length, dtype=np.int64)  # of each row within its partition
+        ranks = np.empty(chunk.length, dtype=np.int64)  # each row's rank within its partition
         ranks[stable_order([places])] = spans(np.zeros_like(counts), counts)
         starts, stops = np.array(bounds).T.take(places, axis=1)
         inside = (starts <= ranks) & (ranks < stops)

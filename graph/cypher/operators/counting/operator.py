@@ -286,7 +286,7 @@ class CountMatchesOperator(Operator):
             total = count if total is None else total + count
         if self.plan.weight is not None or len(terms) > 1:
             if largest >= EXACT_MAX and self.plan.weight is None and not room.have_left:
-                raise CannotCountError  # the first few matches may be enough
+                raise CannotCountError  # only existence matters, so listing may stop early
             _check_exact(largest)
         return zero(list(zip(variables, nodes, strict=True))) if total is None else total
 

@@ -11,23 +11,24 @@ __all__ = ["CannotCountError", "CountMemory", "NoRoomError"]
 
 # The peak memory for one entry of a sparse product, while it is computed and added to others.
 _ENTRY_BYTES = 96
-# A product cannot be interrupted, and larger ones are no faster.
+# The maximum number of entries in one matrix product. A product cannot be interrupted, and larger
+# products are no faster per entry.
 _ENTRIES_MAX = 1 << 19
 
 
 class CannotCountError(Exception):
-    """The matches of a pattern must be listed, because there is no room or precision to count."""
+    """Counting needs too much memory or would be inexact, so the matches must be enumerated."""
 
 
 class NoRoomError(CannotCountError):
-    """The factors of a count do not fit into memory. Those of fewer matches may."""
+    """A count's matrices do not fit into memory. They may fit for fewer start nodes."""
 
 
 class CountMemory:
-    """Tracks the memory of a count, and leaves as much free for temporaries and other operators.
+    """Tracks the memory of a count, which may use half of what is available.
 
-    Once rows have been yielded (``have_left``), the count cannot fall back to listing, and may use
-    all remaining memory.
+    The other half stays free for temporary arrays and other operators. Once rows have been yielded
+    (``have_left``), the count cannot fall back to listing, and may use all remaining memory.
     """
 
     __slots__ = ("_budget", "_held_bytes", "check", "have_left")
@@ -45,7 +46,7 @@ class CountMemory:
         return 2 * size_bytes + self._held_bytes <= self._budget.left_bytes
 
     def hold(self, size_bytes: int) -> None:
-        """Count memory until the scope ends. Raises ``NoRoomError`` if there is none."""
+        """Charge memory until the scope ends. Raises ``NoRoomError`` if it does not fit."""
         self.check()
         if not self.have_left and not self.has(size_bytes):
             raise NoRoomError
@@ -54,7 +55,10 @@ class CountMemory:
 
     @contextmanager
     def scope(self, *, of_all: bool = False) -> Iterator[None]:
-        """Release the block's memory on exit. ``of_all`` includes that of failed operators."""
+        """On exit, release the memory that the block has charged by ``hold``.
+
+        ``of_all`` releases all of the block's charges, including those of operators that failed.
+        """
         before, used_bytes = self._held_bytes, self._budget.used_bytes
         try:
             yield

@@ -1,9 +1,9 @@
 """Shortest walks that an automaton accepts (``planner/matching/automaton.py``).
 
 The search is breadth first over pairs of a node and a state. It reaches each pair once, so its time
-is linear in the graph, where the number of trails is exponential. A second search goes backwards
-from the targets while it has the smaller frontier. Once the two have met, each leaves out what
-the other shows to be too far. So the time follows the neighbourhoods of the ends.
+is linear in the graph, whereas the number of trails is exponential. A second search goes backwards
+from the targets while it has the smaller frontier. Once the two have met, each skips the pairs that
+are too far from the other end. So the time depends only on the neighbourhoods of the two ends.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class Automaton:
         return found
 
     def relationships(self, execution: Execution, chunk: Chunk, row: int, length: int) -> IntArray:
-        """At least the relationships of a row's walks that are no longer than ``length``."""
+        """A superset of the relationships on a row's accepted walks of up to ``length`` hops."""
         source, target = (entity_ids(chunk.columns[n], Kind.NODE)[0][[row]] for n in self.ends)
         search = _AutomatonSearch(self, execution, chunk, row, source, backwards=False)
         back = _AutomatonSearch(self, execution, chunk, row, target, backwards=True)
@@ -81,7 +81,7 @@ class Automaton:
 
 
 def _meet(search: _AutomatonSearch, back: _AutomatonSearch) -> bool:
-    """Grow two searches until they have a pair in common, and return whether they do."""
+    """Expand two searches until they share a (node, state) pair; return whether they met."""
     near, other = search, back
     while not near.touches(other):
         if not (search.width and back.width):
@@ -93,7 +93,10 @@ def _meet(search: _AutomatonSearch, back: _AutomatonSearch) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Reached:
-    """Ascending nodes that came into a state together, from ``places`` of ``before``."""
+    """Sorted nodes that entered a state together.
+
+    ``places`` has the position of each node's predecessor in ``before.nodes``.
+    """
 
     state: int
     nodes: IntArray
@@ -121,10 +124,11 @@ class _StateDepths:
 
 
 class _AutomatonSearch:
-    """The pairs that can be reached from ``origins``, a level at a time. ``width``: of the last.
+    """A breadth-first search over (node, state) pairs. ``width`` is the size of its frontier.
 
-    ``bound`` may be set to the search from the other end and a length. From then on, only pairs on
-    walks of at most that length are reached. ``walked`` may be set to a list for their steps.
+    A caller may set ``bound`` to the opposite search and a maximum length. From then on, only pairs
+    on walks of at most that length are reached. If ``walked`` is also set to a list, it collects
+    the relationships of these walks.
     """
 
     def __init__(
@@ -157,11 +161,11 @@ class _AutomatonSearch:
         return bool(self._seen[self._last].of(nodes).all())
 
     def touches(self, other: _AutomatonSearch) -> bool:
-        """Whether another search has reached a pair of the last level."""
+        """Whether another search has reached a (node, state) pair of this search's frontier."""
         return any(other._seen[each.state].of(each.nodes).any() for each in self._level)
 
     def are_within(self, state: int, nodes: IntArray, steps: int) -> BoolArray:
-        """Whether some pairs may be at most so many steps from the origins."""
+        """Which ``nodes`` may be reachable in ``state`` within ``steps`` hops of the origins."""
         seen = self._seen[state].of(nodes)
         within: BoolArray = seen <= steps + 1
         return within if self.width and self.depth < steps else within & (seen != 0)
@@ -178,7 +182,11 @@ class _AutomatonSearch:
         self._level, self.width = level, sum(len(reached.nodes) for reached in level)
 
     def _following(self, reached: _Reached, *, walking: bool) -> Iterator[_Reached]:
-        """What is new after the transitions with a relationship, or after those without."""
+        """Yield the new (node, state) pairs that one transition reaches.
+
+        With ``walking``, only transitions that follow a relationship are taken, and without it only
+        the others.
+        """
         for transition, network in self._networks:
             if transition.source != reached.state or (transition.direction is None) == walking:
                 continue

@@ -1,15 +1,16 @@
-"""All trails from a node, depth first by *blocks*; also walks and acyclic paths (``PathMode``).
+"""Enumerates trails, walks or acyclic paths (``PathMode``) from a node, depth first by blocks.
 
-A block is a few thousand partial trails of equal length, with the ids of their relationships
-(``histories.py``). Going on from all of them at once is a handful of array operations; the stack of
-blocks waiting is bounded by depth times fan-out of one block, never by the number of trails. How
-trails go on is what the two operators differ in: by one relationship (``variable``), or by what a
-plan finds (``repeat``).
+A *block* is a few thousand partial trails of equal length, with the ids of their relationships
+(``histories.py``). Extending all of them takes a handful of array operations. The stack of waiting
+blocks is bounded by the depth times the fan-out of one block, not by the number of trails. The two
+subclasses extend a trail by one relationship (``variable.py``), or by one match of an inner plan
+(``repeat.py``).
 
 Below a LIMIT, the first blocks are small, and each is followed to its end before the next is made.
-Small blocks, as a chain gives, leave the operator together, and their lists are made only for who
-reads them. So the work follows the answer. Where blocks stay small for several levels, the trails
-go on in plain Python until they end or become many (``traversal/listing.py``).
+Small blocks, as along a chain, are combined into one output chunk, and their lists are built only
+if they are read. So the work is proportional to the result. Where blocks stay small for several
+levels, the trails are extended in plain Python until they end or become many
+(``traversal/listing.py``).
 """
 
 from __future__ import annotations
@@ -45,31 +46,36 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["TrailBlock", "TrailsOperator"]
 
-# Work is counted in trails. A block costs so many besides its own.
+# The fixed cost of a block, in units of the work for one trail.
 _BLOCK_WORK = 256
-# Below a LIMIT, blocks are made one at a time for so much work, and up to so many repetitions.
+# Below a LIMIT, blocks are created lazily until the work (in trails) or the depth (in repetitions)
+# reaches its limit here.
 _LAZY_WORK_MAX, _LAZY_DEPTH_MAX = 1 << 18, 16
-# Trails wait for others to leave with them for no more work than was done before, up to so much.
+# Finished trails are buffered to fill larger chunks. The buffer is flushed when the total work has
+# doubled, or at the latest after this amount of further work (in trails).
 _WAITED_WORK_MAX = 1 << 16
-# After this many trails, and as many again for this many rows, a listing is taken to be exploding.
+# An enumeration counts as exploding, and tries to prune, after ``_MANY_TRAILS`` trails plus another
+# ``_MANY_TRAILS`` for every ``_MANY_ROWS`` input rows.
 _MANY_TRAILS, _MANY_ROWS = 1 << 13, 512
-# A trail counts as one more row of a chunk for so many relationships.
+# When an output chunk is sized, this number of relationships in a trail counts as one extra row.
 _STEPS_PER_ROW = 128
-# Trails go on in plain Python after this many ever longer blocks of at most this many trails. The
-# change copies the trails, so it waits for one more block for each 256 of their steps.
+# The enumeration switches to plain Python after ``_NARROW_BLOCKS`` consecutive levels with at most
+# ``_NARROW_TRAILS_MAX`` trails each. Switching copies the trails, so it waits one more level for
+# every ``_STEPS_PER_NARROW_BLOCK`` steps of their length.
 _NARROW_BLOCKS, _NARROW_TRAILS_MAX, _STEPS_PER_NARROW_BLOCK = 4, 24, 256
-# They are passed on in stretches that grow between these sizes.
+# The minimum and maximum size of the growing batches in which plain Python outputs trails.
 _STRETCH_TRAILS_MIN, _STRETCH_TRAILS_MAX = 32, 8_192
 
 
 @dataclass(slots=True)
 class TrailBlock:
-    """Partial trails of equally many repetitions."""
+    """Partial trails that all have the same number of repetitions."""
 
-    rows: IntArray  # where they come from
-    nodes: IntArray  # where they have come to
-    trail: Histories  # relationships in the order walked, those of one repetition as they are read
-    lists: tuple[Histories, ...] = ()  # one id for each repetition
+    rows: IntArray  # the input row of each trail
+    nodes: IntArray  # the last node of each trail
+    # The relationships. Repetitions are in traversal order, and each one is in pattern order.
+    trail: Histories
+    lists: tuple[Histories, ...] = ()  # for each group variable, its id in each repetition
 
     @property
     def nbytes(self) -> int:
@@ -83,7 +89,7 @@ class TrailBlock:
 
 @dataclass(slots=True)
 class _Stretch:
-    """Trails of ascending lengths, at the ``places`` of a listing in plain Python."""
+    """A batch of trails found in plain Python, shortest first. ``places`` indexes ``trails``."""
 
     rows: IntArray
     nodes: IntArray
@@ -93,10 +99,11 @@ class _Stretch:
 
 
 class TrailsOperator(Operator):
-    """Input rows with each trail that begins at a node of theirs.
+    """Joins each input row with the trails that begin at its source node.
 
-    ``lists``: what a block has besides relationships. ``width``: relationships in a repetition.
-    ``length``: a column for the number of relationships.
+    ``lists`` names the group variables, which collect one entity per repetition. ``width`` is the
+    number of relationships in a repetition. ``length`` names an output column for the trail's
+    length.
     """
 
     __slots__ = (
@@ -143,7 +150,7 @@ class TrailsOperator(Operator):
     def following(
         self, execution: Execution, chunk: Chunk, block: TrailBlock
     ) -> Iterator[TrailBlock]:
-        """The trails of a block with one more repetition; below a LIMIT, a few at first."""
+        """Extend a block's trails by one repetition. Below a LIMIT, the first batches are small."""
 
     def repetitions_max(self, execution: Execution) -> int | None:
         return self.maximum
@@ -156,7 +163,11 @@ class TrailsOperator(Operator):
         relationships: IntArray,
         ends: tuple[IntArray, IntArray],
     ) -> BoolArray:
-        """Which of the trails at ``positions`` may go on with a relationship, from end to end."""
+        """A mask of the extensions that the path mode allows.
+
+        Trail ``positions[i]`` is extended by ``relationships[i]``, from ``ends[0][i]`` to
+        ``ends[1][i]``.
+        """
         if self.mode is PathMode.WALK:
             return np.ones(len(relationships), dtype=np.bool_)
         fresh: BoolArray = ~trails.have(positions, relationships)
@@ -171,13 +182,13 @@ class TrailsOperator(Operator):
     def first_visits(
         self, execution: Execution, chunk: Chunk
     ) -> Callable[[TrailBlock], BoolArray] | None:
-        """A test of which trails are the first at their node, if the others are not needed."""
+        """A filter that keeps only the first trail to each node; None if all trails are needed."""
         return None
 
     def pruning(
         self, execution: Execution, chunk: Chunk
     ) -> Callable[[TrailBlock], BoolArray] | None:
-        """A test of which trails are worth following. A listing asks for it once they are many."""
+        """A filter that drops hopeless trails, or None. It is requested once trails are many."""
         return None
 
     def postpones_pruning(self, execution: Execution, block: TrailBlock, trails: int) -> bool:
@@ -187,7 +198,10 @@ class TrailsOperator(Operator):
     def plain_network(
         self, execution: Execution, chunk: Chunk, block: TrailBlock
     ) -> Network | None:
-        """The network in which the trails of a block go on, if it alone decides on their steps."""
+        """The network for extending a block's trails in plain Python.
+
+        Returns None if the allowed steps depend on more than a network can express.
+        """
         return None
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
@@ -266,7 +280,7 @@ class TrailsOperator(Operator):
     def _narrowly(
         self, execution: Execution, chunk: Chunk, block: TrailBlock, trails_max: float
     ) -> Generator[_Stretch, None, tuple[TrailBlock, int]]:
-        """Extend a few trails in plain Python. Returns the longest ones, and the number of all."""
+        """Extend a few trails in plain Python; return the new frontier and the number of trails."""
         if (network := self.plain_network(execution, chunk, block)) is None:
             return block, 0
         maximum = execution.shorter(self.repetitions_max(execution))
@@ -288,7 +302,7 @@ class TrailsOperator(Operator):
         return TrailBlock(block.rows.take(origins), trails.frontier, longest), trails.count
 
     def _within(self, execution: Execution, chunk: Chunk, block: TrailBlock) -> TrailBlock:
-        """The trails whose newest relationships ``Execution.within`` allows, each once."""
+        """Keep the trails that ``Execution.within`` allows, and that repeat no relationship."""
         if execution.within is None or execution.partition is None or not block.trail.length:
             return block
         rows = chunk.columns[execution.partition].data[block.rows]
@@ -304,7 +318,7 @@ class TrailsOperator(Operator):
     def _chunks(
         self, execution: Execution, chunk: Chunk, blocks: Iterator[TrailBlock | _Stretch]
     ) -> Iterator[Chunk]:
-        """The rows for the trails that match, with those of small blocks together."""
+        """Convert the matching trails to output chunks, combining small blocks."""
         sizes = page_sizes(execution, FEW_ROWS)
         waiting: list[TrailBlock] = []
         weight = work = due = 0

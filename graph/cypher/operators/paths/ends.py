@@ -1,12 +1,14 @@
-"""Where fixed patterns of several relationships end, each node once for an input row.
+"""Finds the distinct end nodes of a fixed-length pattern, for each input row.
 
-There may be a million walks to a thousand nodes, so walks are not enumerated. Hop by hop, each pair
-of an input row and a node is kept once, with one *witness*: the relationships of a way there. A way
-that goes on from a witness over a relationship that it has not used is a witness for the next node.
-So the pairs after the last hop are all to which any walk leads. Those that have a witness are
-results, because a witness is what the pattern asks for. The others are undecided: another way than
-the one remembered might have gone on. They are few, most often none, and are looked for exactly:
-all ways are enumerated, but only over pairs from which an undecided one can still be reached.
+A million walks may lead to a thousand nodes, so walks are not enumerated. After each hop, every
+(input row, node) pair is kept once, with one walk that reaches it. That walk is a *witness* if it
+repeats no relationship that the pattern requires to be distinct. Extending a witness by an unused
+relationship gives a witness for the next node.
+
+After the last hop, the pairs with a witness are results. The other pairs are undecided, because a
+walk that was not kept might have been a witness. There are few of them, usually none. They are
+decided by enumerating all trails, but only through pairs from which an undecided pair can still be
+reached.
 """
 
 from __future__ import annotations
@@ -26,17 +28,17 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["EndsOperator"]
 
-# More pairs are cut between two input rows, and each part goes on alone.
+# A level with more (row, node) pairs is split by input row, and the halves are searched separately.
 _PAIRS_MAX = 1 << 16
 _BLOCK_ROWS = 8192
 
 
 @dataclass(slots=True)
 class _HopLevel:
-    """Pairs after some hops: a pair is ``row * width + node``.
+    """The (input row, node) pairs reached after some hops, encoded as ``row * width + node``.
 
-    ``ways`` has a line for each hop, with the relationship over which each pair was reached.
-    ``sure``: the way is a witness.
+    ``ways[hop, i]`` is a relationship of the walk that reached pair ``i``. ``sure[i]`` says that
+    this walk is a witness: it repeats no relationship that must be distinct.
     """
 
     pairs: IntArray
@@ -136,7 +138,7 @@ class _EndNodeSearch:
         return whole.take(_best(whole.pairs, whole.sure))
 
     def _last(self, level: _HopLevel) -> Iterator[IntArray]:
-        """The pairs after the last hop that have a witness, then those of the others that count."""
+        """Take the last hop. Yield the pairs with a known valid trail, then decide the others."""
         hop = self.hops[-1]
         known: list[IntArray] = []
         others: list[IntArray] = []
@@ -157,7 +159,7 @@ class _EndNodeSearch:
                 yield from self._decide(undecided)
 
     def _expand(self, pairs: IntArray, hop: Hop, *, back: bool = False) -> Iterator[Found]:
-        """One hop from every pair: places in ``pairs``, relationships, the pairs reached."""
+        """Expand each pair by a hop; yield (indices in ``pairs``, relationships, new pairs)."""
         direction = DIRECTIONS[hop.direction]
         nodes = pairs % self.width
         rows = pairs - nodes
@@ -169,7 +171,7 @@ class _EndNodeSearch:
 
     def _decide(self, undecided: IntArray) -> Iterator[IntArray]:
         """Yield those undecided pairs to which a path with distinct relationships leads."""
-        goals = [undecided]  # after each hop: from where an undecided pair can be reached
+        goals = [undecided]  # for each hop, the pairs from which an undecided pair is reachable
         for hop in self.hops[:0:-1]:
             before = [distinct(pairs) for _, _, pairs in self._expand(goals[0], hop, back=True)]
             goals.insert(0, distinct(np.concatenate(before)))
@@ -202,7 +204,7 @@ class _EndNodeSearch:
 
 
 def _fresh(ways: IntArray, hop: Hop, places: IntArray, relationships: IntArray) -> BoolArray:
-    """Where a relationship is none of those on the way that it must differ from."""
+    """A mask of the relationships that differ from their walk's earlier hops ``hop.others``."""
     fresh = np.ones(len(places), dtype=np.bool_)
     for earlier in hop.others:
         fresh &= ways[earlier][places] != relationships
@@ -214,7 +216,7 @@ def _longer(ways: IntArray, places: IntArray, relationships: IntArray) -> IntArr
 
 
 def _best(pairs: IntArray, sure: BoolArray) -> IntArray:
-    """Where each pair stands, in their order: a place with a witness if there is one."""
+    """The index of one occurrence of each distinct pair, in sorted order, preferring ``sure``."""
     order = np.argsort(pairs * 2 + ~sure)
     ordered = pairs[order]
     first = np.ones(len(order), dtype=np.bool_)

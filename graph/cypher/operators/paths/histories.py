@@ -1,9 +1,10 @@
-"""The ids that many trails of one length have passed, held so that a step does not copy them.
+"""Stores the ids along many trails of equal length, so that extending them copies little.
 
-Only the latest steps are copied when trails go on. Older ones lie in segments that trails share,
-and a trail has its place in the newest segment. Segments of like length are merged, so there are
-few. A trail also knows the least and the greatest of its older ids. Along a list or down a tree,
-ids grow or fall as a rule, so those two tell that the next one is new.
+Only the latest steps are copied when trails are extended. Older steps lie in shared segments, and
+each trail points to its column in the newest segment. Segments of similar length are merged, so
+there are few. A trail also records the minimum and maximum of its older ids. Along a linked list or
+down a tree, ids usually rise or fall steadily, so these bounds prove that the next id is new
+without a search.
 """
 
 from __future__ import annotations
@@ -24,10 +25,11 @@ _RECENT_STEPS_MAX = 16
 
 @dataclass(slots=True)
 class Histories:
-    """``recent`` has a row for each of the latest steps, and a column for each trail.
+    """The ids along many trails of equal length.
 
-    ``links`` has three rows if there are ``older`` steps: each trail's column there, and the least
-    and the greatest of its ids there.
+    ``recent`` has a row for each of the latest steps, and a column for each trail. If there are
+    ``older`` steps, ``links`` has three rows: each trail's column in ``older``, and the minimum and
+    the maximum of its older ids.
     """
 
     recent: Matrix
@@ -45,7 +47,7 @@ class Histories:
         return Histories(_columns(self.recent, trails), self.length, self.older, links)
 
     def longer(self, trails: IntArray, steps: Matrix) -> Histories:
-        """Some of the trails with more steps, which have a row each."""
+        """Select ``trails`` and append ``steps``, which has one row for each new step."""
         some, length = self.take(trails), self.length + len(steps)
         if len(some.recent) < _RECENT_STEPS_MAX:
             return Histories(np.concatenate((some.recent, steps)), length, some.older, some.links)
@@ -59,7 +61,7 @@ class Histories:
         return Histories(steps, length, some, np.stack((np.arange(len(trails)), low, high)))
 
     def have(self, trails: IntArray, ids: IntArray) -> BoolArray:
-        """Whether each of some trails has passed the id beside it."""
+        """For each ``i``, whether trail ``trails[i]`` contains ``ids[i]``."""
         found: BoolArray = (self.recent.take(trails, axis=1) == ids).any(axis=0)
         if self.older is not None and self.links is not None:
             places, low, high = self.links.take(trails, axis=1)

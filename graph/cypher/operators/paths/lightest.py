@@ -33,13 +33,13 @@ __all__ = ["LightestSearch"]
 _BLOCK_ROWS = 8192
 # The work of a search by SciPy, for each node and entry of a subgraph.
 _DIJKSTRA_WORK = 20
-# Below a LIMIT, searches go this far at first, in multiples of the heaviest first step.
+# Below a LIMIT, the cost radii of the first searches, in multiples of the heaviest first step.
 _RADII = (8, 32)
 _INTEGER_LIMIT = 2.0**63
 
 
 class LightestSearch:
-    """Searches a row's network. Without a weight, each step weighs 1."""
+    """Finds the lowest-weight paths for one input row. Without a weight, each step weighs 1."""
 
     def __init__(
         self, execution: Execution, steps: Steps, chunk: Chunk, row: int, network: StoredNetwork
@@ -116,7 +116,7 @@ class LightestSearch:
     def _by_length(
         self, origin: int, targets: IntArray | None, ties: bool
     ) -> tuple[SearchTree, IntArray]:
-        """Search in rounds, which gives a limit on the length, and the paths for a test."""
+        """Search one hop per round, as needed for a hop limit or a test that reads the path."""
         network, maximum = self._network, self._steps.maximum
         test = self._passes_after if self._steps.greedy else None
         search = Relaxation(
@@ -125,7 +125,8 @@ class LightestSearch:
         may_ignore_limit = test is None and not ties
         while len(search.waiting) and search.rounds != maximum:
             search.advance()
-            # A limit is often only a precaution, which the lightest of all paths keep anyway.
+            # A hop limit is often only a precaution. So try a search without it, and accept the
+            # result if its paths are within the limit.
             compact = network.compact() if may_ignore_limit else None
             if (
                 compact is not None
@@ -205,7 +206,7 @@ class LightestSearch:
         return np.ones(len(ids), dtype=np.bool_) if mask is None else mask
 
     def _enumerated(self, origin: int, target: int | None) -> Iterator[tuple[Walks, FloatArray]]:
-        """All lightest paths where a test reads the path so far, so that paths cannot share ends.
+        """Find all lightest paths by enumeration, because the test depends on the path so far.
 
         Every path without a repeated node is tried, unless it is heavier than one that was found.
         """

@@ -48,17 +48,18 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ReachOperator"]
 
-# Searches that run together should reach about so many pairs, which take 32 MB.
+# The target number of (search, node) pairs that one batch of searches reaches. They take 32 MB.
 _PAIRS_MAX = 1 << 22
 # The first batch is small, since nothing is known yet about the size of its searches.
 _FIRST_BATCH_ROWS = 32
 _REPEATED_ROWS_MAX = 1 << 16
-# For so few nodes, a search from both ends for each is cheaper than one search for all of them.
+# Up to this number of targets, a bidirectional search for each is cheaper than one search for all.
 _TARGETS_MAX = 4
-# So few trails for a row, of so few relationships, are enumerated in the time of a few searches.
+# Up to ``_FEW_TRAILS`` trails per row, of up to ``_FEW_HOPS`` relationships, can be enumerated in
+# the time of a few searches.
 _FEW_TRAILS = 1 << 15
 _FEW_HOPS = 8
-# This many pairs with a common end pay for a complete search from it.
+# From this number of node pairs with a common end, one complete search from that end pays off.
 _SHARED_END_ROWS_MIN = 2_048
 _UNBOUNDED = 1 << 62
 
@@ -66,12 +67,13 @@ Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengt
 
 
 class ReachOperator(Operator):
-    """Input rows with the nodes that a trail leads to; with ``into``, those that have a trail.
+    """Joins each input row with the nodes that a trail reaches. With ``into``, it filters the rows.
 
-    A row and a node may come a few times, once with the least ``length``. ``walks``: each walk's
-    end is also a trail's end, or walks are wanted.
-    ``pooled``: nobody asks which input row a node was reached from.
-    ``any_order``: the nearest nodes need not come first.
+    A row may be output a few times with the same node, once with the minimum ``length``.
+
+    ``walks`` says that searching for walks is enough, because they are allowed or end at the same
+    nodes as trails. ``pooled`` says that it does not matter which input row reached a node.
+    ``any_order`` says that the nearest nodes need not come first.
     """
 
     __slots__ = (
@@ -147,7 +149,7 @@ class ReachOperator(Operator):
             yield np.broadcast_to(rows, len(tree.nodes)), tree.nodes, NO_PAIRS
             return
         stepper = steps.stepper(execution, chunk, self.reverse)
-        # A recheck must see which input row has reached a node.
+        # After a deferred error, the repeated predicate must see which input row reached a node.
         is_pooled = self.pooled and not has_deferred_error(execution)
         if is_pooled and len(rows) > 1 and execution.argument.length == 1:
             origins = Origins.at(rows[:1], sources[rows[:1]])
@@ -176,7 +178,8 @@ class ReachOperator(Operator):
         end = near.item(0), backwards
         kept: tuple[tuple[int, bool], SharedEnd] | None = cache.get((self, SharedEnd))
         if kept is None or kept[0] != end:
-            # The search also serves later chunks, for which a failed step may lie on a match.
+            # Do not skip steps whose test raises an error: this search also serves later chunks,
+            # whose matches may use those steps.
             network = replace(steps, recovery=None).network(execution, chunk, 0, self.reverse)
             network = network.reversed() if backwards else network
             kept = end, SharedEnd(network, end[0], steps, with_lengths=self.length is not None)
@@ -216,7 +219,7 @@ class ReachOperator(Operator):
     def _everywhere(
         self, stepper: Stepper, origins: Origins, lazy: bool, pool: IntArray | None = None
     ) -> Iterator[Reached]:
-        """All that the origins reach. ``pool``: the nodes at which the only search begins."""
+        """Yield all reachable nodes. With ``pool``, a single search starts at all of its nodes."""
         frontiers = Frontiers(stepper, origins)
         if pool is not None:
             frontiers.pairs = frontiers.nodes = pool
@@ -274,11 +277,11 @@ def _ends_of_few(stepper: Stepper, trails: Origins) -> list[Reached] | None:
 
 
 class _Detours:
-    """Looks for trails that are long enough to some *goals*: a row of the chunk and a node each.
+    """Searches for trails of at least the minimum length to *goals*: (input row, node) pairs.
 
     ``_limits`` has the greatest length that is still of interest for each goal. A goal is decided
-    when that is below the pattern's lower bound. Methods take goals by their numbers, in ``goals``,
-    and beside each in ``owners`` the trail that might lead on to it.
+    when its limit is below the pattern's minimum length. In the methods, ``goals`` has numbers of
+    goals, and ``owners[i]`` is the partial trail that might continue to ``goals[i]``.
     """
 
     __slots__ = ("_least", "_limits", "_minimum", "_nodes", "_rows", "_stepper")
@@ -297,13 +300,13 @@ class _Detours:
         )
 
     def step_aside(self, trails: Origins, owners: IntArray, goals: IntArray) -> Iterator[Reached]:
-        """Decide goals that are too near to the ends of ``trails``, by one more step of each."""
+        """Extend ``trails`` by one step and search again, for goals that were reached too soon."""
         order = np.lexsort((self._nodes[goals], owners))
         owners, goals = owners[order], goals[order]
         needed = distinct(owners)
         parts = self._stepper.follow(trails, needed, trails.nodes[needed])
         parents, relationships, nodes = map(np.concatenate, zip(*parts, strict=True))
-        # The first step of every trail comes before the second of any: it may make that needless.
+        # Try each trail's first extension before any second one, which may then be unnecessary.
         turns = np.argsort(arange(len(parents)) - np.searchsorted(parents, parents), kind="stable")
         for batch in _batches(self._stepper, len(turns), len(needed)):
             undecided = self._limits[goals] >= self._minimum
@@ -321,7 +324,7 @@ class _Detours:
     ) -> Iterator[Reached]:
         """Search from each of ``trails`` for the goals whose owner is its parent.
 
-        The goals are in the order of their owners, and those of one owner in that of their nodes.
+        The goals must be sorted by owner, and then by node.
         """
         starts = np.searchsorted(owners, parents)
         counts = np.searchsorted(owners, parents, "right") - starts
@@ -349,7 +352,10 @@ class _Detours:
         owners: IntArray,
         goals: IntArray,
     ) -> tuple[IntArray, IntArray, IntArray]:
-        """Searches, goals that they reach and distances; a search has ``missing`` goals."""
+        """Search from each trail, and return (searches, goals reached, distances).
+
+        ``missing`` has the number of goals of each search, which stops once it has found them all.
+        """
         width, limit = self._stepper.width, int(self._limits[goals].max()) - trails.length
         wanted = owners * width + self._nodes[goals]
         frontiers = Frontiers(self._stepper, trails)
@@ -365,7 +371,7 @@ class _Detours:
         return searches, reached, distances
 
     def _decided(self, goals: IntArray, lengths: IntArray) -> Reached:
-        """Note trails that were found, and give the shortest to each goal if it is news."""
+        """Record found trails, and return the shortest for each goal if it is an improvement."""
         order = np.lexsort((lengths, goals))
         goals, lengths = goals[order], lengths[order]
         new = (np.diff(goals, prepend=-1) != 0) & (lengths <= self._limits[goals])

@@ -1,8 +1,8 @@
-"""Quantified paths: one repetition after the other, each found by a plan of its own.
+"""Matches quantified path patterns, by running an inner plan for each repetition.
 
-The inner plan gets a block of a few thousand partial trails at once, as rows with the node that
-each has come to, and gives the next repetitions of all of them. So whatever a pattern may say of a
-repetition (several relationships, predicates, subqueries) works here as everywhere, in batches.
+The inner plan gets a few thousand partial trails at once, as rows with the last node of each, and
+returns their next repetitions. So a repetition can use ordinary vectorized operators for everything
+that it contains: several relationships, predicates and subqueries.
 
 A trail uses no relationship twice, within a repetition (the inner plan sees to it) or across them.
 """
@@ -129,7 +129,10 @@ class RepeatOperator(TrailsOperator):
         self._check_failures(execution, chunk)
 
     def _check_failures(self, execution: Execution, chunk: Chunk) -> None:
-        """The inner plan drops a repetition whose condition fails. No match may depend on it."""
+        """Raise a suppressed predicate error if the failing repetition could be part of a match.
+
+        The inner plan silently drops a repetition whose predicate raises an error.
+        """
         if self.plan.remainder and (error := caught_predicate_error(execution.context)):
             self.plan.remainder.check_steps(execution, chunk, error)
 

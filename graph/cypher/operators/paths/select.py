@@ -1,14 +1,14 @@
 """The shortest of the paths that a plan finds between two nodes.
 
-The plan is asked for short paths first: it runs with a limit on the length of everything in it that
-is repeated, which grows until each row has the paths that it wants, or the limit has cut nothing
-off. A path that was not found has a part that is repeated more often than that, so it cannot be
-short: what is found is the same as if all paths had been tried, at the price of the short ones.
+This is iterative deepening. The plan runs with a limit on the repetitions of each quantified part.
+The limit grows until each row has enough paths, or until it cuts no trail off. Any path that was
+not found exceeds the limit in some part, and so is longer than those selected. The result is the
+same as if all paths had been enumerated, at the cost of only the short ones.
 
-Trails multiply with their length. So once a row has many, an automaton looks for its shortest walk.
-If there is none, there is no path. If the plan accepts that walk, it is a shortest path. If more
-paths are wanted, the plan runs on just the relationships of walks of that length, and then of
-slightly longer ones.
+The number of trails grows exponentially with their length. So once a row has many, an automaton
+looks for its shortest walk. If there is none, there is no path. If the plan accepts that walk, it
+is a shortest path. If more paths are wanted, the plan runs on just the relationships of walks of
+that length, and then of slightly longer ones.
 """
 
 from __future__ import annotations
@@ -28,10 +28,12 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["SelectPathsOperator", "path_count"]
 
-# The automaton is asked when the limit has cut off so many trails of a row, or of all rows.
+# The automaton is used for a row once the depth limit has cut off more than ``_ROW_TRAILS_MAX`` of
+# its trails, or more than the row's share of ``_TRAILS_MAX``.
 _ROW_TRAILS_MAX = 512
 _TRAILS_MAX = 1 << 18
-# A row gets runs of its own at this multiple of that number, for so many lengths of walks.
+# A row with more than ``_ALONE_FACTOR * _ROW_TRAILS_MAX`` cut-off trails is searched separately,
+# for up to ``_LENGTHS_MAX`` lengths from that of its shortest walk on.
 _ALONE_FACTOR, _LENGTHS_MAX = 4, 6
 
 
@@ -106,12 +108,12 @@ class SelectPathsOperator(Operator):
                     yield from self._joined(execution, chunk, done, found, arange(found.length))
                     waiting = without(waiting, done)
             asked = np.zeros(chunk.length, dtype=np.bool_)
-            shortest: dict[int, int] = {}  # the length of a walk, for rows that have been asked
+            shortest: dict[int, int] = {}  # by row, the length of the automaton's shortest walk
             while len(waiting):
                 cut: list[IntArray | None] = []
                 some = chunk.take(waiting, len(waiting))
                 found = self._found(execution, self.inner, some, limit, cut)
-                # Of these rows there may be more paths, beyond the limit.
+                # Count the trails that the limit cut off. Their rows may have more paths.
                 trails = np.zeros(len(waiting), dtype=np.int64)
                 for rows in cut:
                     trails += 1 if rows is None else np.bincount(rows, minlength=len(waiting))
@@ -160,7 +162,7 @@ class SelectPathsOperator(Operator):
         counts: IntArray,
         shortest: dict[int, int],
     ) -> Generator[Chunk, None, list[int]]:
-        """Give the paths that the automaton leads to, and return the rows that need no others."""
+        """Yield the automaton's shortest walks that the plan accepts; return the finished rows."""
         walks = self.automaton.shortest(execution, chunk, rows)
         shortest.update((row, len(walk)) for row, walk in walks.items())
         settled = [row for row in rows.tolist() if row not in walks]
@@ -197,7 +199,7 @@ class SelectPathsOperator(Operator):
         cut: list[IntArray | None] | None = None,
         within: IntArray | None = None,
     ) -> Chunk | None:
-        """What a plan finds for some rows, under a limit if one is given."""
+        """Collect a plan's paths for ``rows``. ``limit`` bounds the number of repetitions."""
         numbered = rows.with_columns({self.row: Vector(Kind.INT, arange(rows.length))})
         inner = execution.inner(numbered, self.row).limited(0)
         if cut is not None:
@@ -221,7 +223,8 @@ class SelectPathsOperator(Operator):
     ) -> tuple[IntArray, IntArray, BoolArray]:
         """The row of each path, which paths are wanted, and the rows that have enough of them.
 
-        All paths shorter than ``least`` are known, so enough of these are all that a row needs.
+        All paths shorter than ``least`` have been found. So a row is finished if it has enough
+        paths below that length.
         """
         rows, lengths = found.columns[self.row].data, self._lengths(found)
         order = np.lexsort((lengths, rows))
@@ -233,7 +236,7 @@ class SelectPathsOperator(Operator):
             counted[1:] |= long[1:] != long[:-1]
         else:
             counted[:] = True
-        # The number of a path, or of its length, among those of its row.
+        # The rank of each path within its row; with ``groups``, the rank of its length.
         number = np.cumsum(counted, dtype=np.int64)
         number -= np.repeat(number[first], np.diff(np.flatnonzero(first), append=len(order)))
         enough = np.zeros(len(counts), dtype=np.bool_)

@@ -1,4 +1,4 @@
-"""Tests many pairs of nodes that have one end in common, by one search for all their chunks."""
+"""Tests reachability for many node pairs with a common end, by one search that chunks share."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def walk_ends(network: Network, node: int, minimum: int, maximum: int | None) ->
 
 
 class SharedEnd:
-    """The ``walk_ends`` of one node, for lookups."""
+    """The set of nodes that are reachable from one node, optionally with their distances."""
 
     def __init__(self, network: Network, node: int, steps: Steps, *, with_lengths: bool) -> None:
         tree = walk_ends(network, node, steps.minimum, steps.maximum)
@@ -38,6 +38,9 @@ class SharedEnd:
             self._lengths = np.append(tree.depths + steps.minimum, -1)
 
     def lengths(self, nodes: IntArray) -> IntArray:
-        """-1 for each node that no walk leads to. The others have their least lengths, if kept."""
+        """The distance of each node, or -1 if it is unreachable.
+
+        Without ``with_lengths``, a reachable node gets an arbitrary non-negative number.
+        """
         numbers = self._numbers.find(nodes)
         return numbers if self._lengths is None else self._lengths.take(numbers)

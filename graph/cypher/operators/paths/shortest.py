@@ -44,20 +44,21 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 __all__ = ["Columns", "ShortestPathOperator"]
 
 Columns = tuple[str | None, str | None, str | None]  # relationships, path, total weight
-_Piece = tuple[IntArray, FoundPaths]  # with the row of each path
+_Piece = tuple[IntArray, FoundPaths]  # the input row of each path, and the paths
 _ROW = f"{HIDDEN}row of a path"
 _LENGTH = f"{HIDDEN}length of a path"
 
-# So many rows search together. Those that are given up try again in smaller groups, and then alone.
+# The batch sizes in which rows are searched together. Rows whose search is abandoned are retried
+# with the next smaller size, and finally one by one.
 _TOGETHER = (1 << 16, 256)
 _TOGETHER_MIN = 8
-# Their paths are held until they are in order. A group is given up if that takes more memory.
+# A batch's paths are buffered to sort them by row. The batch is abandoned if they exceed this size.
 _HELD_BYTES_MAX = 64 << 20
 _PATH_BYTES, _NODE_BYTES = 200, 80
 
 
 class ShortestPathOperator(Operator):
-    """For each row the best path, or all that are as good, to the other end or to any node."""
+    """Finds each row's shortest path, or all tied paths, to its target or to every node."""
 
     __slots__ = ("bound", "count", "every", "input", "names", "source", "steps", "target")
 
@@ -110,13 +111,13 @@ class ShortestPathOperator(Operator):
         return Chunk(columns, len(rows))
 
     def _found(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
-        """The paths of a chunk in the order of its rows, which may have been sorted."""
+        """Yield the paths in the order of the input rows, because the input may be sorted."""
         unknown: list[int | None] = [None] * chunk.length
         sources, targets = (
             self._known(chunk, name) if bound else unknown
             for name, bound in zip((self.source, self.target), self.bound, strict=True)
         )
-        # Trails are led by the distances to the end that changes less often.
+        # A trail search uses cached distances to one end. Choose the end that changes less often.
         changes = [sum(map(ne, ends[1:], ends)) for ends in (sources, targets)]
 
         def alone(rows: list[int]) -> Iterator[Chunk]:
@@ -154,7 +155,7 @@ class ShortestPathOperator(Operator):
         sizes: tuple[int, ...],
         alone: Callable[[list[int]], Iterator[Chunk]],
     ) -> Iterator[Chunk]:
-        """The paths of some rows in order, by groups of the first of ``sizes`` that succeeds."""
+        """Yield the paths of ``rows`` in order, retrying failed batches with smaller ``sizes``."""
         if not sizes:
             yield from alone(rows)
             return
@@ -166,7 +167,8 @@ class ShortestPathOperator(Operator):
             execution.budget.charge(held_bytes)
             try:
                 yield from _merged(iter(paths), rest)
-            finally:  # a LIMIT may need no more; ``release`` could raise
+            # Also if a LIMIT closes this generator; ``release`` is avoided as it can raise.
+            finally:
                 execution.budget.used_bytes -= held_bytes
 
     def _may_search_together(self, execution: Execution, chunk: Chunk) -> bool:
@@ -175,7 +177,7 @@ class ShortestPathOperator(Operator):
             return False
         if self.count is None:
             return True
-        # With one end, a selector also asks for the way round.
+        # With only one bound end, a path selector also needs the shortest cycle back to that node.
         plain = all(self.bound) and steps.minimum <= 1 and self.count.constant
         return plain and path_count(self.count, chunk, 0, execution) == 1
 
@@ -213,7 +215,7 @@ class ShortestPathOperator(Operator):
 
 
 class _RowSearch:
-    """Searches for one row at a time. Rows that have the same steps share it, and its results."""
+    """Searches for one row at a time. Rows with the same allowed steps share one instance."""
 
     def __init__(
         self,
@@ -239,7 +241,7 @@ class _RowSearch:
     def paths(
         self, source: int | None, target: int | None, count: int | None
     ) -> Iterator[FoundPaths]:
-        """The paths as the pattern reads. ``count`` is the number that a selector asks for."""
+        """Yield the paths, from left to right. ``count`` is the k of a ``SHORTEST k`` selector."""
         origin, end = (target, None) if source is None else (source, target)
         assert origin is not None
         if self._steps.weight is not None:
@@ -259,7 +261,7 @@ class _RowSearch:
         if steps.minimum == 0 and target in (None, origin) and network.root.has_node(origin):
             yield FoundPaths.of_walks(Walks.of_length_zero(np.array([origin])))
         if target == origin:
-            return  # a way round is never the shortest
+            return  # a cycle is never the shortest path from a node to itself
         if steps.greedy:
             tree, places = self._lightest.tree(origin, target, ties=False)
             yield FoundPaths.of_tree(origin, tree, places[tree.depths[places] >= steps.minimum])
@@ -297,7 +299,7 @@ class _RowSearch:
             yield cycle
 
     def _selected(self, origin: int, target: int | None, count: int) -> Iterator[FoundPaths]:
-        """The paths that a selector such as SHORTEST 2 asks for: ways round are paths too."""
+        """The paths for a selector such as SHORTEST 2, including cycles back to the origin."""
         if count > 1 or self._steps.minimum > 1:
             assert target is not None
             yield from self._trails(origin, target, count)
@@ -341,7 +343,7 @@ def _by_rows(found: Chunk) -> Chunk:
 
 
 def _merged(one: Iterator[Chunk], other: Iterator[Chunk]) -> Iterator[Chunk]:
-    """Two streams of paths that are in the order of their rows, as one such stream."""
+    """Merge two streams of paths that are each sorted by input row."""
     first, second = next(one, None), next(other, None)
     while first is not None and second is not None:
         rows, other_rows = first.columns[_ROW].data, second.columns[_ROW].data

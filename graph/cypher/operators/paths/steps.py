@@ -1,8 +1,8 @@
 """One step of a search: which relationships may be walked from a set of nodes, and what they cost.
 
-A pattern of several relationships may be walked from either end, and a search from both at once.
-What a test or weight says of a step is meant as the pattern reads, left to right: its node is the
-one at the right end of the relationship, whichever way the step is taken.
+A pattern of several relationships may be traversed from either end, or from both at once. A step's
+test and weight always refer to the pattern as written, from left to right. So the step's node
+(``STEP``) is the one at the right end of the relationship, whichever way the search goes.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ _KEY_LENGTH_MAX = 64
 
 @dataclass(frozen=True, slots=True)
 class StepValue:
-    """An expression about a step, with the columns of the row around that it reads."""
+    """A compiled test or weight of a step. ``columns`` are the input columns that it reads."""
 
     expression: Compiled
     columns: tuple[str, ...]
-    uses: frozenset[str]  # of the step's own columns
+    uses: frozenset[str]  # the step columns that it reads, such as EDGE and STEP
     is_cheap: bool = False  # see ``step_traits``
     text: str | None = None
 
@@ -56,7 +56,7 @@ class StepValue:
     def vector(
         self, execution: Execution, chunk: Chunk, rows: IntArray, step: dict[str, Vector]
     ) -> Vector:
-        """Its value for steps that belong to ``rows`` of the chunk."""
+        """Evaluate the expression for some steps. ``rows`` has the input row of each step."""
         names = (*self.columns, *execution.carried)
         columns = {name: chunk.columns[name].take(rows) for name in names}
         columns.update(step)
@@ -65,7 +65,7 @@ class StepValue:
 
 @dataclass(frozen=True, slots=True)
 class StepRecovery:
-    """Lets a search go on after its test has failed for a step that lies on no match."""
+    """Lets a search continue after its test raised an error for a step that is in no match."""
 
     remainder: RemainderCheck
     rejecting: Callable[[], StepValue | None]  # compiles the test that rejects such steps
@@ -83,16 +83,17 @@ class Steps:
     distinct_from: tuple[str, ...] = ()
     weight: StepValue | None = None
     longest: tuple[Compiled, bool] | None = None  # see ``plan.VariableExpand``
-    pair_test: StepValue | None = None  # likewise
-    heaviest: Compiled | None = None  # a constant that a filter above bounds the total weight by
+    pair_test: StepValue | None = None  # see ``plan.VariableExpand``
+    heaviest: Compiled | None = None  # a constant limit on the total weight, from a later filter
     recovery: StepRecovery | None = None
 
     def network(
         self, execution: Execution, chunk: Chunk, row: int, reverse: bool = False
     ) -> StoredNetwork:
-        """The steps for one row. ``reverse``: ``direction`` is from the pattern's right end.
+        """Build the network of allowed steps for one input row.
 
-        A ``greedy`` test is left out, since a network knows no paths.
+        ``reverse`` says that ``direction`` is seen from the pattern's right end. A test that reads
+        the path so far (``greedy``) is left out, because a network tests single steps.
         """
         steps = replace(self, test=None) if self.greedy else self
         values = [value for value in (steps.test, steps.weight) if value is not None]
@@ -153,7 +154,7 @@ class Steps:
 
     @property
     def greedy(self) -> bool:
-        """Whether a step is judged by the way to it, so that it must be walked as it is read."""
+        """Whether the test reads the path so far, so that the search must go from left to right."""
         return self.test is not None and bool(self.test.uses & {WALKED, WEIGHT})
 
     def allowed(
@@ -167,7 +168,7 @@ class Steps:
         *,
         recovers: bool = True,
     ) -> BoolArray | None:
-        """Where a step passes the test and the rest of the pattern; ``None``: everywhere.
+        """A mask of the steps that pass the test and reuse no bound relationship (None: all).
 
         ``ends``: the nodes at the left and at the right of each relationship.
         """

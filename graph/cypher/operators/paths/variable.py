@@ -34,7 +34,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["VariableExpandOperator"]
 
 _BLOCK_ROWS = 8192
-# A listing builds its corridor once its trails, in all or for each node, exceed these numbers.
+# Pruning by a ``Corridor`` is no longer postponed once the trails exceed the first number in total,
+# or the second number per distinct node.
 _UNPRUNED_TRAILS_MAX, _TRAILS_PER_NODE_MAX = 1 << 20, 8
 
 
@@ -74,7 +75,7 @@ class VariableExpandOperator(TrailsOperator):
         return None
 
     def postpones_pruning(self, execution: Execution, block: TrailBlock, trails: int) -> bool:
-        # While bounded trails seldom meet, a corridor has about as many steps as the listing.
+        # While few trails share a node, building a corridor costs about as much as listing them.
         if self.goal is None or self.goal.cost_limit is not None or self.steps.maximum is None:
             return False
         steps_max = 2 * counts_of(execution.context.root).relationship_count
@@ -104,7 +105,7 @@ class VariableExpandOperator(TrailsOperator):
         for positions, relationships, neighbours in self._steps(execution, block.nodes):
             here, rows = block.nodes[positions], block.rows[positions]
             fresh = self.fresh(root, block.trail, positions, relationships, (here, neighbours))
-            # What a test calls the step's node is at its right end, as the pattern is read.
+            # A test sees the step's two nodes in pattern order, whichever way the search goes.
             ends = (neighbours, here) if self.reverse else (here, neighbours)
             more = None
             if steps.greedy:

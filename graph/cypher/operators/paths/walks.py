@@ -20,7 +20,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["FoundPaths", "Matrix", "id_lists", "path_pages", "path_vector"]
 
-# A chunk of paths has at most this many steps, each of which may take this much when it is read.
+# The limit on the total steps of the paths in a chunk, and the memory of a step once it is read.
 _CHUNK_STEPS_MAX, _STEP_BYTES = 1 << 21, 256
 
 
@@ -45,7 +45,7 @@ class FoundPaths(NamedTuple):
 
     @staticmethod
     def of_tree(origin: int, tree: SearchTree, places: IntArray) -> FoundPaths:
-        """The paths from the only start of a tree to some of its places."""
+        """The paths from ``origin``, the tree's only root, to the nodes at ``places``."""
         if len(places) == 1:  # one path should not keep the whole tree alive
             _, nodes, relationships = tree.paths(places)
             return FoundPaths.of_walks(Walks(nodes[None], relationships[None]))
@@ -79,7 +79,7 @@ def id_lists(kind: Kind, found: Sequence[FoundPaths]) -> LazyLists:
 
 
 def path_pages(execution: Execution, lengths: IntArray) -> Iterator[slice]:
-    """Cut rows with paths of these lengths into chunks, which have fewer rows if those are long."""
+    """Split rows into chunks by the ``lengths`` of their paths: longer paths, fewer rows."""
     if len(lengths) == 1:
         return iter([slice(0, 1)])
     steps_max = min(_CHUNK_STEPS_MAX, execution.budget.left_bytes // _STEP_BYTES)

@@ -1,1 +1,1 @@
-"""The operators that answer for many paths without listing them."""
+"""Operators that compute a result over many paths without enumerating the paths."""

@@ -16,7 +16,7 @@ LISTING_ADVICE = (
 
 
 def lists_long_paths(plan: p.Plan) -> bool:
-    """Whether a plan has a pattern for which it knows no other method than listing."""
+    """Whether a plan has to enumerate all paths of a pattern that may be long."""
     if isinstance(plan, (p.Repeat, p.VariableExpand)) and not plan.reach:
         return isinstance(plan, p.Repeat) or not plan.is_short or lists_long_paths(plan.input)
     below = (plan.input,) if isinstance(plan, (p.CommonEnds, p.PathMethod)) else p.children(plan)

@@ -1,8 +1,12 @@
-"""What the operators of ``plan.PathMethod`` share: groups of rows, path sets, and the listing.
+"""The base of the ``plan.PathMethod`` operators.
+
+A *method* is an algorithm that computes a result over many paths without enumerating them.
+*Listing* is the ordinary expansion, which does enumerate them.
 
 The input rows are divided into *groups*, each of which takes one pass over the part of the graph
 that it reaches. A group's paths are listed instead if they turn out to be few, if the method does
-not apply, or if it meets an error. So an error comes from the listing, and only for a match.
+not apply, or if the method meets an error. So only the listing raises errors, and only for paths
+that match.
 """
 
 from __future__ import annotations
@@ -45,23 +49,27 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["MANY_PATHS", "CompiledFold", "MethodParts", "PathMethodOperator", "RowTest"]
 
-# This many paths are listed in the time that the method takes for a small group.
+# Enumerating this number of paths takes as long as one pass over the graph for a small group.
 _FEW_PATHS = 1 << 13
-# The most paths that are listed on trial, and the memory that each may take meanwhile.
+# An operator first tries to enumerate the paths. These are the maximum number of paths of that
+# trial, and the estimated memory of each.
 MANY_PATHS, _TRIAL_PATH_BYTES = 1 << 19, 512
-# Paths of up to this many relationships are seldom far more than the relationships that they reach.
+# Up to this maximum length, a pattern seldom has far more paths than reachable relationships.
 _SHALLOW_HOPS = 6
-# Many rows with this few paths each, as in a forest, gain nothing by sharing a pass.
+# From ``_FOREST_ROWS_MIN`` input rows on, up to ``_FOREST_PATHS`` paths per row are enumerated:
+# with so few paths, as in a forest, a shared pass gains nothing. For a very large input, a sample
+# of ``_SAMPLED_ROWS`` rows is tried first.
 _FOREST_ROWS_MIN, _FOREST_PATHS, _SAMPLED_ROWS = 256, 8, 1_024
 _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WALK: "nothing"}
 
-# Gives the output for a group. It does all that may fail before it returns.
+# Computes the output for a group of rows. Any error is raised by the call itself, and none while
+# its result is iterated.
 Method = Callable[[Execution, Chunk], Iterable[Chunk]]
 
 
 @dataclass(frozen=True, slots=True)
 class RowTest:
-    """An inner plan that must have a row. The column ``row`` numbers its input."""
+    """An EXISTS test by an inner plan. The column ``row`` numbers the rows that are tested."""
 
     operator: Operator
     row: str
@@ -75,13 +83,17 @@ class RowTest:
 
 @dataclass(frozen=True, slots=True)
 class CompiledFold:
-    """A ``plan.PathFold``. ``first`` and ``last`` read their node as ``STEP``."""
+    """A compiled ``plan.PathFold``: a sum, product, minimum or maximum along a path.
+
+    ``term`` is the value of a step. ``first`` and ``last`` are the values at the two end nodes,
+    which they read from the column ``STEP``.
+    """
 
     operator: str
     first: StepValue
     term: StepValue
     last: StepValue | None
-    is_plain_sum: bool  # it adds a value of each relationship to 0
+    is_plain_sum: bool  # whether it is a sum from 0 whose terms read only the relationship
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +112,7 @@ class MethodParts:
 
 
 class PathMethodOperator(Operator):
-    """Base of the operators that answer for the paths of a group of rows at once."""
+    """Base of the operators that process all paths of a group of rows without listing them."""
 
     __slots__ = ("input", "parts")
 
@@ -109,15 +121,15 @@ class PathMethodOperator(Operator):
 
     @abstractmethod
     def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
-        """The output for input rows that have their nodes."""
+        """Compute the output for a chunk, whose bound end nodes all exist and are not null."""
 
     @property
     def row_cost(self) -> int:
-        """The cost of a listed path for the later steps, if that of listing it is 1."""
+        """What an enumerated path costs the later operators, relative to enumerating it."""
         return 1
 
     def completed(self, listed: Chunk) -> Chunk:
-        """Listed paths with the further columns of this operator."""
+        """Add this operator's own output columns to rows of enumerated paths."""
         return listed
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
@@ -163,7 +175,7 @@ class PathMethodOperator(Operator):
             start = stop
 
     def _may_be_forest(self, execution: Execution, chunk: Chunk) -> bool:
-        """False if a sample of very many rows has many paths, so that a trial of all would fail."""
+        """Whether the rows may have only a few paths each. A very large chunk is sampled."""
         if chunk.length < 16 * _SAMPLED_ROWS:
             return True
         sample = pick(chunk, np.arange(_SAMPLED_ROWS) * (chunk.length // _SAMPLED_ROWS), {})
@@ -223,9 +235,9 @@ class PathMethodOperator(Operator):
         sources: IntArray,
         within: Subgraph | int | None = None,
     ) -> PathSet:
-        """The paths from some nodes, for a group whose rows agree in their context.
+        """Describe all paths from ``sources``, for rows that agree in ``parts.context``.
 
-        They may be restricted to those ``within`` a subgraph, or within a number of steps.
+        ``within`` restricts the paths to a subgraph, or to a number of hops.
         """
         step, listing = self.parts.expansion, self.parts.listing
         steps, starts = listing.steps.bounded(execution), distinct(sources)
@@ -235,7 +247,8 @@ class PathMethodOperator(Operator):
             within = goal.cost_limit.subgraph(row, steps, starts, reverse=step.reverse)
         maximum = min((n for n in (steps.maximum, within) if isinstance(n, int)), default=None)
         if not isinstance(subgraph := within, Subgraph):
-            # Outside cycles, an earlier summary leaves no relationship to avoid.
+            # An earlier ``PathSummary`` reports only the relationships that it used on cycles, so
+            # its list of relationships to avoid is often empty.
             own = group.slice(0, 1).columns
             avoided = tuple(name for name in steps.distinct_from if own[name].to_list() != [[]])
             network = replace(steps, distinct_from=avoided).network(
@@ -270,7 +283,10 @@ class PathMethodOperator(Operator):
         )
 
     def surroundings(self, execution: Execution, group: Chunk) -> Surroundings | None:
-        """The surroundings of a single row's source, if the only fold is a plain sum of weights."""
+        """Prepare a search by cost from a single row's source.
+
+        Returns None unless the only value computed along the path is a plain sum of weights.
+        """
         step, (fold, *others) = self.parts.expansion, self.parts.folds
         if others or not fold.is_plain_sum or step.reverse:
             return None
@@ -290,7 +306,11 @@ class PathMethodOperator(Operator):
         return None if around is None else around.route(target)
 
     def fold_of(self, execution: Execution, group: Chunk, paths: PathSet, at: int) -> Fold:
-        """Evaluate one of the folds. Raises ``MustListError`` unless its values are ordinary."""
+        """Evaluate the operands of fold number ``at`` for all steps of the subgraph.
+
+        Raises ``MustListError`` for values that could give another result than enumerating the
+        paths, such as huge numbers.
+        """
         compiled, subgraph, row = self.parts.folds[at], paths.subgraph, RowContext(execution, group)
         terms = row.of_steps(compiled.term, subgraph, reverse=self.parts.expansion.reverse)
         first, last = row.of_nodes(compiled.first, subgraph.nodes.take(paths.sources)), None

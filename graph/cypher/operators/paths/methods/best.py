@@ -1,7 +1,7 @@
-"""The operator of ``plan.BestPaths``: takes paths in their order until enough have been accepted.
+"""The operator of ``plan.BestPaths``: generates paths best first until enough pass the filter.
 
-The sort above computes the costs as they are written, which may round floats in another way. So a
-few more paths are given if their costs are nearly equal to the last one.
+The Sort operator above recomputes each cost by the query's own expression, which may round floats
+differently. So a few more paths are output if their costs are nearly equal to the last one.
 """
 
 from __future__ import annotations
@@ -29,17 +29,18 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["BestPathsOperator"]
 
-# Costs may differ by this fraction through rounding, and up to this many such paths are given.
+# The relative error of a cost through rounding, and the limit on extra paths within that error.
 _ROUNDING, _NEAR_TIES_MAX = 1e-12, 64
-# The shortest paths are looked for within these lengths before the whole reach is read.
+# The hop limits with which shortest paths are searched before all reachable nodes are read.
 _LENGTHS = (2, 8, 64)
-# The same for the cheapest paths, in multiples of the mean of a sample of the weights.
+# The cost limits with which cheapest paths are searched first, in multiples of the mean weight, and
+# the size of the sample for that mean.
 _RADII, _SAMPLED_WEIGHTS = (8, 32), 64
 _BATCH_PATHS_MAX = 1_024
 
 
 class _Wanted(NamedTuple):
-    """The first ``paths`` up to ``cost_max``; with ``ties``, also those as good as the last."""
+    """How many ``paths`` to find, up to ``cost_max``; with ``ties``, all that equal the last."""
 
     paths: int
     cost_max: float
@@ -72,7 +73,7 @@ class BestPathsOperator(PathMethodOperator):
         return max(count, 1)
 
     def _best_of_pairs(self, execution: Execution, row: Chunk) -> Iterable[Chunk]:
-        """The first paths of the shortest pairs of paths that meet."""
+        """Find the shortest pairs of paths that meet at a node; output each pair's first path."""
         assert self.plan.partner is not None
         step, count = self.parts.expansion, self._wanted(execution)
         partner, minimum = self.plan.partner
@@ -97,7 +98,8 @@ class BestPathsOperator(PathMethodOperator):
             fold = self.fold_of(execution, group, paths, 0)
             ties = self.plan.ties
             if self.plan.second is not None:
-                with Attempt(execution.budget):  # or else all paths of the last length are given
+                # If this fails, all paths that tie in length are output.
+                with Attempt(execution.budget):
                     ties = True
                     second = self.fold_of(execution, group, paths, 1)
                     fold = _after_length(second, paths)
@@ -112,7 +114,10 @@ class BestPathsOperator(PathMethodOperator):
     def _stages(
         self, execution: Execution, group: Chunk, count: int
     ) -> Iterator[tuple[Subgraph | int | None, float]]:
-        """Growing parts of the graph, each with the cost up to which it has the best paths."""
+        """Yield ever larger search areas: a subgraph, a hop limit, or None for the whole graph.
+
+        Each comes with the cost up to which the area is sure to contain the best paths.
+        """
         plan, is_single = self.plan, count == 1 and not self.plan.ties and self.accepts is None
         if plan.fold == p.PATH_LENGTH:
             maximum = self.parts.listing.steps.bounded(execution).maximum
@@ -184,12 +189,12 @@ def _after_length(fold: Fold, paths: PathSet) -> Fold:
 
 
 def _as_costs(fold: Fold, *, descending: bool) -> Fold:
-    """A sum of floats that ascends in the wanted order. Null, which sorts last, is infinite."""
+    """Convert a fold to a sum of floats for which lower is better. Null becomes infinity."""
     operands = [each.astype(np.float64) for each in fold.operands]
     if descending and fold.has_nulls:
         raise MustListError
     if fold.operator == "*":
-        # The least product of integers would not show that another one overflows.
+        # A search for the smallest integer product would miss the overflow error of a larger one.
         may_overflow = not descending and fold.terms.dtype != np.float64
         if may_overflow or any((each <= 0).any() for each in operands):
             raise MustListError

@@ -1,7 +1,8 @@
-"""Keeps a listing within the nodes from which a path can still reach its end.
+"""Prunes a path enumeration to the *corridor*: the nodes from which the target is still in reach.
 
-A listing asks for a corridor once it has followed many paths. The corridor has the distance from
-each node to the end of each row, and the least cost from there if the statement limits a cost.
+An enumeration builds a corridor once it has followed many paths. The corridor stores the distance
+from each node to each row's target. If the statement limits a cost, it also stores the lowest
+remaining cost from each node.
 """
 
 from __future__ import annotations
@@ -25,7 +26,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind
 
 __all__ = ["Corridor", "Goal"]
 
-# Rows with more distinct targets, or more distances in all, share some of their searches.
+# Limits on the number of backward searches, and on the distances that they store in total. Beyond
+# either limit, several targets share a search.
 _SEARCHES_MAX, _DISTANCES_MAX = 256, 1 << 22
 
 
@@ -45,7 +47,11 @@ class Goal:
 
 @dataclass(frozen=True, slots=True)
 class _CorridorCosts:
-    """The weights of the ascending ``relationships``, and each position's least cost to an end."""
+    """The data for pruning by cost.
+
+    ``weights`` belongs to the sorted ``relationships``. ``rest`` has the lowest cost from each node
+    of the subgraph to a target.
+    """
 
     relationships: IntArray
     weights: FloatArray
@@ -57,9 +63,9 @@ class Corridor:
     """Decides which partial paths of a chunk's rows may still become a match."""
 
     def __init__(self, execution: Execution, chunk: Chunk, steps: Steps, goal: Goal) -> None:
-        """Raises ``MustListError`` if it would keep all paths, or an error of an expression."""
+        """Raises ``MustListError`` if nothing could be pruned. Expressions may raise, too."""
         budget, self._maximum = execution.budget, steps.maximum
-        if chunk.length > 1:  # the corridor allows for the steps of all rows
+        if chunk.length > 1:  # ignore conditions that differ between rows, so as to serve them all
             is_shared = steps.test is None or not steps.test.columns
             steps = replace(steps, distinct_from=(), test=steps.test if is_shared else None)
         sources, valid = entity_ids(chunk.columns[goal.source], Kind.NODE)
@@ -76,7 +82,8 @@ class Corridor:
         if goal.cost_limit is None and len(ends[0]) == len(subgraph.nodes) and not goal.target:
             raise MustListError
         self._held.resize(2 * subgraph.size_bytes + 8 * len(ends) * len(subgraph.nodes))
-        # No path leads from a later component to an earlier one, whichever search a row shares.
+        # Components are in topological order, so a path past its target's component is hopeless.
+        # This also prunes for rows that share a search with other targets.
         self._components = self._last = None
         self._is_closed = goal.target == goal.source
         if goal.target is not None and len(ends) > 1:
@@ -103,7 +110,7 @@ class Corridor:
 
 
 def _within_components(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> Subgraph:
-    """The steps that lie on a cycle. A path back to its start has no others."""
+    """Keep only the steps that lie on a cycle, since a path back to its start uses no others."""
     components, sources = strong_components(subgraph, budget), subgraph.sources()
     inner = (components.take(sources) == components.take(subgraph.targets)).nonzero()[0]
     here, there = subgraph.nodes[sources[inner]], subgraph.nodes[subgraph.targets[inner]]
@@ -111,7 +118,7 @@ def _within_components(subgraph: Subgraph, starts: IntArray, budget: SearchBudge
 
 
 def _ends(row: RowContext, subgraph: Subgraph, goal: Goal) -> tuple[list[IntArray], IntArray]:
-    """The positions at which each search backwards begins, and the search of each row."""
+    """The start positions of each backward search, and the number of the search for each row."""
     if goal.target is None:
         searches = np.zeros(row.chunk.length, dtype=np.int64)
         if goal.end_test is None:
@@ -127,7 +134,7 @@ def _ends(row: RowContext, subgraph: Subgraph, goal: Goal) -> tuple[list[IntArra
 def _costs(
     row: RowContext, subgraph: Subgraph, goal: Goal, ends: IntArray
 ) -> _CorridorCosts | None:
-    """None unless there is a limit on a sum of numbers that are not negative."""
+    """Prepare pruning by cost; None unless the query limits a sum of non-negative numbers."""
     if goal.cost_limit is None or not len(subgraph.targets):
         return None
     term, limit = goal.cost_limit.term, goal.cost_limit.radius(row)

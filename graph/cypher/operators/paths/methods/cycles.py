@@ -21,14 +21,15 @@ from rayft.graph.values.vector import Chunk, IntArray
 
 __all__ = ["OnCycleOperator"]
 
-# Fewer rows search one by one, because each of those searches may end early.
+# With fewer rows, each row gets its own search, which can stop early.
 _ROWS_MIN = 8
-# The work of reading what a row reaches. Rows for this share of all nodes take the whole graph.
+# ``_ROW_WORK`` is the estimated work of reading the nodes that one row reaches. The components of
+# the whole graph are computed if it has fewer than ``_NODES_PER_ROW`` nodes per input row.
 _ROW_WORK, _NODES_PER_ROW = 500, 16
 
 
 class OnCycleOperator(Operator):
-    """Input rows whose nodes are in one component with a cycle."""
+    """Keeps the rows whose two nodes are in one strongly connected component that has a cycle."""
 
     __slots__ = ("input", "plan", "search", "steps")
 

@@ -46,7 +46,7 @@ def _is_light(vector: Vector) -> bool:
 
 
 def rows_with_nodes(execution: Execution, chunk: Chunk, names: Iterable[str]) -> Chunk:
-    """The rows in which some columns hold existing nodes, with those columns as ids."""
+    """Keep the rows whose columns ``names`` hold existing nodes, and convert those to ids."""
     usable, columns = np.ones(chunk.length, dtype=np.bool_), {}
     for name in names:
         ids, valid = entity_ids(chunk.columns[name], Kind.NODE)
@@ -58,7 +58,7 @@ def rows_with_nodes(execution: Execution, chunk: Chunk, names: Iterable[str]) ->
 
 
 def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
-    """Number the rows from 0, so that rows with one number have the same values in some columns.
+    """Group the rows by the columns ``names``, and return each row's group number, from 0.
 
     Rows with equal lists or maps may get different numbers. The numbers follow the order in which
     the groups first appear, so that results keep the order of the input.

@@ -20,10 +20,10 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ROW", "CommonEndsOperator"]
 
-# The column that numbers the argument of the listing.
+# The column that numbers the input rows of the fallback plan, which enumerates the paths.
 ROW = f"{p.HIDDEN}row of common ends"
 _ELEMENT_BYTES = 200
-# This many paths are listed and tested in the time that the method takes for one row.
+# Enumerating and testing this number of paths takes as long as ``meeting_nodes`` for one row.
 _FEW_PATHS = 64
 
 
@@ -61,7 +61,7 @@ class CommonEndsOperator(Operator):
         return reached_subgraph(steps.network(execution, chunk, 0), sources)
 
     def _has_few_paths(self, execution: Execution, chunk: Chunk) -> bool:
-        """Whether the first paths are few, or never branch. Listing is then faster."""
+        """Whether the paths from the first source are few or never branch, so listing is faster."""
         sources, budget = chunk.columns[self.plan.sources[0]].data, execution.budget
         with Attempt(budget):
             subgraph = self._reached(execution, chunk, sources)
@@ -79,7 +79,7 @@ class CommonEndsOperator(Operator):
         return False
 
     def _ends(self, execution: Execution, row: Chunk) -> IntArray | None:
-        """The nodes, the nearest first; None if their subgraph does not fit in memory."""
+        """The common end nodes, nearest first; None if their subgraph does not fit in memory."""
         plan, budget = self.plan, execution.budget
         sources = np.concatenate([row.columns[name].data for name in plan.sources])
         with Attempt(budget):

@@ -1,8 +1,9 @@
 """Finds the part of the graph that lies within some cost of a node.
 
-A path beyond that cost could come back below it over a negative weight, anywhere in the graph. But
-the traversal core builds a weighted subgraph of all steps only if no weight is negative or null,
-and keeps it between statements. With that subgraph as proof, a search by cost stays local.
+A search may stop at that cost only if no weight in the graph is negative, because a negative weight
+could bring a path back below the limit. ``graph/traversal`` builds a weighted subgraph of all steps
+only if no weight is negative or null, and caches it between statements. So if that subgraph exists,
+a local search is safe.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["CostLimit", "Surroundings", "surroundings"]
 
-# The work of a method for each node that it reaches, in the units of ``traversal/limits.py``.
+# The work of a path operator per node that it reaches, in the units of ``traversal/limits.py``.
 _NODE_WORK = 1_000
 # A cost that is added up in another order may differ by this fraction.
 _ROUNDING = 1e-9
@@ -56,18 +57,18 @@ class CostLimit:
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """All steps with their weights, and the position of the source among them."""
+    """Searches by cost from one node. ``source`` is its position in the weighted subgraph."""
 
     network: SubgraphNetwork
     source: int
 
     def within(self, radius: float) -> Subgraph:
-        """The steps from all nodes that cost at most ``radius``."""
+        """The subgraph of the steps that leave the nodes within cost ``radius`` of the source."""
         tree = CheapestPaths(self.network, radius).tree(self.source)
         return replace(self.network.subgraph.leaving(tree.nodes), weights=None)
 
     def route(self, target: int) -> Subgraph:
-        """The steps of one cheapest path to the node with an id, if there is one."""
+        """The subgraph of one cheapest path to node ``target``; it has no steps if none exists."""
         whole = self.network.subgraph
         nodes, ids = whole.nodes[[self.source]], NO_IDS
         if (end := whole.position(target)) >= 0:

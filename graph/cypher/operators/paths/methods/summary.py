@@ -40,18 +40,20 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["PathSummaryOperator"]
 
-# Where a search for each row would do, too, a pass must serve at least this many rows.
+# If only reachability matters, a group with fewer rows than this uses a search for each row.
 _SHARING_ROWS_MIN = 16
-# A test of existence looks this far before it reads all that the remaining rows reach.
-# That pays if it decides all rows, which is unlikely for very many.
+# An existence test first searches ``_NEAR_HOPS`` hops, and then searches fully for the undecided
+# rows. That pays only if it decides all rows, so it is skipped from ``_NEAR_ROWS_MAX`` rows on.
 _NEAR_HOPS, _NEAR_ROWS_MAX = 2, 4_096
-# A subgraph is trimmed if it has this many nodes for each end.
+# With more nodes than this per end node, the nodes that lead to no end are removed first.
 _NODES_PER_END = 16
-# A later expansion cannot share its work between paths whose relationships it must avoid.
+# The relative cost of an enumerated path if the pattern continues after it. It is high because the
+# next expansion must avoid each path's relationships, and so cannot share work between paths.
 _CONTINUED_ROW_COST = 64
-# A larger total might overflow in a later product, where the value of each path would not.
+# Above this total, the paths are enumerated if they are few enough. A later multiplication might
+# overflow for the total, although it would not for any single path.
 _LARGE_TOTAL = 1 << 40
-# A total of floats that a summary would round differently is listed up to this many paths.
+# Up to this number of paths are enumerated if a summary could round a total of floats differently.
 _EXACT_TOTAL_PATHS = 1 << 13
 
 
@@ -91,7 +93,7 @@ class PathSummaryOperator(PathMethodOperator):
         yield from self.by_groups(execution, chunk, numbers, partial(method, way=way))
 
     def _ways_to_share(self, execution: Execution) -> dict[_Sharing, Sequence[str]]:
-        """The ways that apply, each with the columns in which the rows of a group must agree."""
+        """The possible ways to share a pass, each with the columns on which a group must agree."""
         plan, step = self.plan, self.parts.expansion
         given = [step.target] if step.into else []
         read = [*execution.carried, *given, *[name for name in plan.kept if name != step.target]]
@@ -99,7 +101,7 @@ class PathSummaryOperator(PathMethodOperator):
             return {_Sharing.SOURCE: [step.source, *given], _Sharing.POOLED: read}
         ways: dict[_Sharing, Sequence[str]] = {_Sharing.SOURCE: [step.source]}
         if step.direction is Direction.BOTH or step.mode is PathMode.ACYCLIC:
-            return ways  # their searches treat the way back to the source apart
+            return ways  # these searches treat paths back to their own source specially
         ways[_Sharing.POOLED] = read
         is_apart = plan.continued or any(each.wanted is p.Wanted.EACH for each in plan.measures)
         if not is_apart and (step.into or step.target not in plan.kept):
@@ -210,7 +212,10 @@ class PathSummaryOperator(PathMethodOperator):
         return pick(found, distances.argsort(kind="stable"), {})
 
     def _steps(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
-        """Rows that each have one step of a path, or only its source."""
+        """Output one row for each step that lies on a path, instead of one for each path.
+
+        A row may also hold only the source node of a path.
+        """
         plan, step = self.plan, self.parts.expansion
         paths = self.path_set(execution, group, self._sources(group, way))
         if _NODES_PER_END * paths.ends.sum() < len(paths.ends):
@@ -224,7 +229,8 @@ class PathSummaryOperator(PathMethodOperator):
             alone, entries, counts = counted_steps(paths)
             sides, columns[plan.count] = [subgraph.targets.take(entries)], Vector(Kind.INT, counts)
         if step.target in plan.kept and not step.into:
-            # Each end comes with some step to it. A step to no end borrows another one's.
+            # A step that arrives at an end node reports it as the target. Any other step reports an
+            # arbitrary end node.
             heads, is_end = sides[-1], paths.ends.take(sides[-1])
             ends = np.append(alone, np.where(is_end, heads, heads[is_end][:1]))
             columns[step.target] = Vector(Kind.NODE, subgraph.nodes.take(ends))
@@ -246,14 +252,14 @@ class PathSummaryOperator(PathMethodOperator):
         found: Chunk,
         on: tuple[IntArray, IntArray] | None,
     ) -> Iterator[Chunk]:
-        """Each row of a group with each found row, or with those that have its position ``on``."""
+        """Join ``group`` with ``found`` on equal node positions ``on`` (None: cross join)."""
         step, size = self.parts.expansion, execution.chunk_rows
         left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
         order = right.argsort(kind="stable")
         sizes = np.bincount(right, minlength=len(paths.ends) + 1)  # the position -1 has no rows
         starts, counts = (sizes.cumsum() - sizes).take(left), sizes.take(left)
         if not step.into and step.target not in found.columns:
-            # Only a recheck may read the target, and any end passes that.
+            # Only a repeated predicate can read the target here, and every end node passes it.
             end = paths.subgraph.nodes[paths.ends.argmax()]
             found = found.with_columns({step.target: Vector(Kind.NODE, np.full(found.length, end))})
         if step.relationship is not None and not self.plan.continued:
@@ -276,7 +282,7 @@ def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
 
 
 def _may_round_otherwise(measure: p.PathMeasure, fold: Fold, way: _Sharing) -> bool:
-    """Whether a path's value may differ in its last digits from the value as it is written."""
+    """Whether a summary may round a path's value differently than the query's expression would."""
     if fold.operator in ("max", "min"):
         return False  # comparisons are exact
     return (way is _Sharing.BACKWARDS or not measure.fold.in_order) and fold.has_fractions

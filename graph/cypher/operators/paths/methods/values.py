@@ -1,4 +1,4 @@
-"""Evaluates expressions for a whole subgraph, ahead of the paths that would ask for them."""
+"""Evaluates expressions for all steps of a subgraph, before any path is known to use them."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ENTRY_BYTES", "Attempt", "RowContext", "TooManyPathsError"]
 
-# The memory that a method takes for each node and entry of its subgraph.
+# The working memory of a path algorithm for each node and each step of its subgraph.
 ENTRY_BYTES = 96
 
 
 class TooManyPathsError(Exception):
-    """A listing on trial has followed more paths than it may."""
+    """A trial enumeration of paths has exceeded its limit."""
 
 
 class Attempt:
-    """A context for work that has an alternative. If the work fails, the context ends quietly.
+    """A context manager that suppresses the errors of work for which the caller has a fallback.
 
-    A value that no match needs may be wrong, and the alternative may take less memory. So only the
-    end of the statement, or damaged data, is raised.
+    The fallback may succeed: an invalid value may lie on no matching path, and the fallback may
+    need less memory. Among database errors, only timeouts, termination and corruption propagate.
     """
 
     def __init__(self, budget: Budget) -> None:
@@ -67,11 +67,11 @@ class RowContext:
     chunk: Chunk
 
     def of_nodes(self, value: StepValue, nodes: IntArray) -> Numbers:
-        """The value for each node, which it reads as ``STEP``."""
+        """Evaluate ``value`` for each node, which is passed in the column ``STEP``."""
         return self._numbers(value, Chunk({STEP: Vector(Kind.NODE, nodes)}, len(nodes)))
 
     def of_steps(self, value: StepValue, subgraph: Subgraph, *, reverse: bool) -> Numbers:
-        """The value for each entry. ``reverse``: entries lead from the pattern's right end."""
+        """Evaluate ``value`` for each step. ``reverse`` means that steps go from right to left."""
         columns = {EDGE: Vector(Kind.RELATIONSHIP, subgraph.relationships.astype(np.int64))}
         if value.uses - {EDGE}:
             here, there = (STEP, FROM) if reverse else (FROM, STEP)
