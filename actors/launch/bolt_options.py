@@ -175,12 +175,12 @@ def read_bolt_options(given: Mapping[str, Any]) -> BoltSettings:
 def bolt_warnings(settings: BoltSettings) -> list[str]:
     """Check the TLS files and the open-file limit on a gateway's host, and return warnings.
 
-    Raises ``ConfigurationError``: they cannot be used.
+    Raises ``ConfigurationError`` if the certificate or the key cannot be used.
     """
     found = []
     if settings.certificate_file:
         from rayft.actors.database.gateway.connections.certificates import (
-            CertificateFiles,  # a start without one need not load it
+            CertificateFiles,  # imported only if TLS is used
         )
 
         warning = CertificateFiles(settings.certificate_file, settings.key_file).warning

@@ -24,7 +24,10 @@ DISTANCE = 10_000
 
 
 def channel_port(rpc_port: int, taken: Iterable[int] = ()) -> int:
-    """The default channel port: 10,000 from the RPC port, or the next that is free."""
+    """The default channel port: the RPC port plus 10,000, or the next port that is not taken.
+
+    If the sum is not a valid port, 10,000 is subtracted instead.
+    """
     port = rpc_port + DISTANCE if rpc_port + DISTANCE <= PORT_MAX else rpc_port - DISTANCE
     while port in taken:
         port += 1
@@ -37,11 +40,12 @@ def with_channel_ports(
     chosen: int | None,
     machine: Callable[[str], str],
 ) -> tuple[ServerPlan, ...]:
-    """The servers, each with a port if it has others on other hosts.
+    """Assign a channel port to each server, unless the whole cluster is on loopback addresses.
 
-    ``chosen``: by the flag, for the one server there is then; ``machine``: names that of a host.
+    ``chosen`` is the value of ``--channel_port``, which is allowed only for a single server.
+    ``machine`` maps a host to a key that is equal for hosts on the same machine.
 
-    Raises :class:`~rayft.actors.base.config.ConfigurationError`: that port cannot be used.
+    Raises :class:`~rayft.actors.base.config.ConfigurationError` if ``chosen`` cannot be used.
     """
     if coordination.all_loopback:
         return tuple(servers)
@@ -71,7 +75,7 @@ def _check(chosen: int, taken: set[int]) -> None:
 class PeerPorts:
     """The channel ports that other servers have announced, kept in a file across restarts.
 
-    ``chosen``: this host's own port if the flag has set it, else 0. For one thread.
+    ``chosen`` is this host's ``--channel_port``, or 0 without that flag. Not thread-safe.
     """
 
     def __init__(self, file: Path | None = None, chosen: int = 0) -> None:
@@ -84,7 +88,10 @@ class PeerPorts:
                 self._ports = {int(k): int(v) for k, v in json.loads(file.read_bytes()).items()}
 
     def candidates(self, rpc_port: int) -> set[int]:
-        """Where a server may listen. Operators tend to give all hosts the same flags."""
+        """The channel ports to try for a server with this RPC port.
+
+        They include the ports of other hosts and our own, since hosts tend to have the same flags.
+        """
         return {*self._ports.values(), self._chosen, channel_port(rpc_port)} - {0}
 
     def remember(self, server_id: int, endpoints: Sequence[str]) -> None:
@@ -92,7 +99,7 @@ class PeerPorts:
         ports = [int(one.rpartition(":")[2]) for one in endpoints if one.startswith("tcp:")]
         if not ports or self._ports.get(server_id) == ports[-1]:
             return
-        self._ports[server_id] = ports[-1]  # the one for other hosts comes last
+        self._ports[server_id] = ports[-1]  # the endpoint for other hosts comes last
         if self._file is not None:
             new = self._file.with_suffix(".new")
             with suppress(OSError):  # a full disk must not keep servers from meeting

@@ -1,8 +1,8 @@
 """A server or gateway that the command has started, and how the command tells that it has ended.
 
 A call that watches the child fails when its process dies, but also when only the connection breaks,
-as during a long pause. A successor could then take neither its directory nor its port. So a child
-is replaced only once its process is gone.
+as during a long pause. The child would then still hold the directory and the port that its
+replacement needs. So a child is replaced only once its process is gone.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ PROBE_SECONDS = 3.0
 
 
 def process_of(introduction: Introduction) -> psutil.Process | None:
-    """The process of a child on this host; None if it is gone, or its version names none."""
+    """The process of a local child; None if it is gone, or its release reports no process id."""
     with suppress(psutil.Error):
         return psutil.Process(introduction.pid) if introduction.pid else None
     return None
@@ -86,7 +86,7 @@ class Child:
                 continue
             except ActorUnavailableError:
                 call = None
-            except RayError:  # Ray has given it up, so nobody can be introduced to it
+            except RayError:  # Ray considers the actor dead, so no peer can connect to it any more
                 if self.process is None:
                     break
                 self.kill()
@@ -94,9 +94,10 @@ class Child:
         return False
 
     def is_stalled(self, now: float) -> bool:
-        """Probe a gateway of this host if that is due, and return whether it is to be killed.
+        """Probe a local gateway if a probe is due. Returns True if it hangs and should be killed.
 
-        Probes are counted, not seconds, because the command may have been paused with it.
+        Missed probes are counted instead of seconds, because this process may have been paused
+        together with the gateway.
         """
         if self.process is None or now - self._probed_at < PROBE_SECONDS:
             return False

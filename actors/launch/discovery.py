@@ -2,8 +2,8 @@
 
 Ray knows the names of all actors of its cluster, ``kind-server_id-...``. A host that runs a Ray of
 its own, because Ray's head was away, is asked at the port where its server listens for other hosts
-(``actors/database/rpc/bridge.py``). Both are done at the start and from time to time; nothing on
-the path of a query depends on it.
+(``actors/database/rpc/bridge.py``). Both searches run at the start and from time to time; nothing
+on the path of a query depends on it.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ class Discovery:
         self._endpoint = endpoint
         self._ports = ports or PeerPorts()
         self._known: dict[str, Introduction] = {}  # by actor name
-        # On hosts with a Ray of their own: by the id of their server, then by kind, group and key.
+        # The actors of hosts that run a separate Ray: server id -> (kind, group, key) -> actor.
         self._apart: dict[int, dict[tuple[str, int, int], Introduction]] = {}
         self._lock = threading.Lock()
 
@@ -71,7 +71,7 @@ class Discovery:
         return {one.server_id for one in self.known() if (one.kind, one.group) == ("server", group)}
 
     def tell(self, other: Introduction, ours: Sequence[Introduction]) -> None:
-        """Introduce what this command runs to somebody else's server or gateway."""
+        """Introduce this command's servers and gateways to an actor of another host."""
         if isinstance(other.handle, RemoteActor):
             ours = as_seen_from_afar(ours, self._endpoint)
         other.handle.introduce.remote(list(ours))
@@ -79,8 +79,8 @@ class Discovery:
     def find(self, members: Mapping[int, str], *, ask_ray: bool = True) -> None:
         """Look for new servers and gateways, and exchange introductions with them.
 
-        ``members``: host:rpc_port of each server of the cluster, by id. ``ask_ray``: whether Ray's
-        head is there to be asked; without it the question takes a minute.
+        ``members`` maps each server's id to its host:rpc_port. Pass ``ask_ray=False`` while Ray's
+        head is down, because listing Ray's actors would then block for a minute.
         """
         if ask_ray:
             self._find_by_name()
@@ -136,7 +136,7 @@ class Discovery:
     def _meet(self, names: list[str]) -> None:
         """Ask the named actors for their introductions, all at once.
 
-        The sooner a host knows all others, the sooner they can do without the one that leads.
+        The sooner the hosts know one another, the sooner they can survive the loss of the leader.
         """
         asked: dict[Any, tuple[str, Any]] = {}
         for name in names:
@@ -159,7 +159,7 @@ class Discovery:
             except Exception as error:
                 log.info("cannot meet", name=name, error=repr(error))
                 continue
-            if described is not None:  # else it has not started yet
+            if described is not None:  # None means that the actor has not started yet
                 other = Introduction.of(handle, described)
                 with self._lock:
                     self._known[name] = other

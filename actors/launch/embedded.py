@@ -1,7 +1,7 @@
 """Three servers for one Python program: what ``rayft.connect(directory=...)`` starts.
 
-They are ``rayft`` in a process of its own, with a Ray of its own, so the program's Ray, if it
-has one, is not touched. The command ends with the program, however that ends
+The servers are run by the ``rayft`` command in a child process. It has its own Ray instance, so any
+Ray of the program is not affected. The child exits when the program ends, for whatever reason
 (``actors/cli/child.py``).
 """
 
@@ -24,11 +24,12 @@ from rayft.actors.platform.program_exit import after_exit_handlers
 
 __all__ = ["EmbeddedDatabase"]
 
-# The command has shorter deadlines for all but the opening of the servers' directories.
+# The overall startup timeout. The child enforces shorter timeouts itself, for every step except
+# opening the data directories.
 START_SECONDS_MAX = OPEN_SECONDS_MAX + 180.0
 STOP_SECONDS_MAX = 45.0
 POLL_SECONDS = 0.02
-LOG = "embedded.log"  # in the data directory: what the command said
+LOG = "embedded.log"  # the child's output, in the data directory
 # The Ray variables that the child inherits. A program inside a Ray cluster has many others.
 _KEPT = ("RAY_TMPDIR", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_PATH")
 
@@ -71,7 +72,8 @@ class EmbeddedDatabase:
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=subprocess.STDOUT,
-                start_new_session=True,  # Ctrl-C is for the program, which then ends this
+                # Ctrl-C reaches only the program, which then stops the child.
+                start_new_session=True,
             )
         _running.add(self)
         try:

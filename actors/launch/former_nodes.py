@@ -6,8 +6,8 @@ nodes by address. A host that came back has the address that it had: it would re
 node's list of actors, which is empty, and end its servers. Therefore a node that is about to start
 has its earlier nodes taken out of the tables first.
 
-Ray has no function for that; this is the call by which a node that ends signs off, made in the
-place of one that could not.
+Ray has no API for that. We make the gRPC call by which a stopping node unregisters itself, on
+behalf of the dead node.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The servers that a host is to run in further groups, as its copy of the catalog says."""
+"""Plans a host's servers in Raft groups other than the first, from its copy of the catalog."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ PORT_DISTANCE = 100
 
 
 def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
-    """A plan for each further group on the host whose server of the first group is ``first``."""
+    """Return a plan for each additional Raft group that has a server on a host.
+
+    ``first`` is the plan of that host's server in the first group.
+    """
     host = first.member.server_id
     return [
         replace(

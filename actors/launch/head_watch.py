@@ -1,8 +1,8 @@
 """Watches whether Ray's head answers, for a host that may have to do without it.
 
-Ray makes no actor while its head is away. A head that starts again is back within seconds, so a
-host waits for it when it has to start something. One that has been silent for longer by then is
-not waited for again.
+Ray cannot create actors while its head is down. A restarting head is back within seconds, so a host
+that must start an actor waits for it. The timeout counts from when the head fell silent, so a host
+does not wait for a head that has been down for long.
 """
 
 from __future__ import annotations

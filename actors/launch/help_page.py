@@ -51,7 +51,7 @@ _SUBJECTS = {
 
 
 def program_name() -> str:
-    """The one of its two names by which the command was called."""
+    """The name by which the command was invoked: ``rayft`` or ``memgraph_ha``."""
     return "memgraph_ha" if Path(sys.argv[0]).name == "memgraph_ha" else "rayft"
 
 

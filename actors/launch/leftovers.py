@@ -21,8 +21,8 @@ ROUNDS_MAX = 10
 
 def end_descendants() -> None:
     """Kill all processes that this one has started, and theirs. To be called last."""
-    # While another thread computes, this one would wait 5 ms after each of some thousand file
-    # operations below.
+    # Shorten the GIL's switch interval. Otherwise, while another thread computes, this thread would
+    # wait 5 ms after each of the thousands of file operations below.
     sys.setswitchinterval(1e-5)
     killed: set[int] = set()
     for _ in range(ROUNDS_MAX):  # a process may start another one while they are being listed

@@ -16,11 +16,11 @@ There are three modes. *local-default* (no files): servers on this machine, thre
 *one* (the file and ``--server_id``): that server, on this host; its peers are started elsewhere in
 the same way.
 
-The file says who belongs to a *new* cluster; once there is one, its log does. So where all servers
-are on this machine, those are started too that have a data directory here because they were added
-while the cluster ran, and those that were removed are not. A single server that was added is
-started with ``--join``: the file then need not list all, only that server and the first one, whose
-host is Ray's head.
+The coordination file lists the members of a *new* cluster. For an existing cluster, the Raft log
+defines them. So if all servers are on this machine, the data directories decide: servers that were
+added later are started too, and removed servers are not. An added server on its own host is started
+with ``--join``. The file then needs to list only that server and the first one, whose host is Ray's
+head.
 
 A cluster of ``rayft.open``, or of ``--servers`` other than three, begins with server 1 alone, whose
 directory records that. All others join it: two empty founders would elect a leader of their own.
@@ -119,7 +119,7 @@ class LaunchOptions:
     channel_port: int | None = None  # see ``channel_ports.py``
     check_only: bool = False  # nothing is to be started
     preferred_leaders: tuple[int, ...] = ()  # servers that should lead, best first
-    servers: int | None = None  # how many the cluster is to have on this machine
+    servers: int | None = None  # the wanted number of servers on this machine
     transport: str = "sockets"  # one of TRANSPORTS
 
     def validate(self) -> None:
@@ -173,11 +173,11 @@ class LaunchPlan:
     queries: QuerySettings = DEFAULT_QUERIES
     bolt: BoltSettings = DEFAULT_BOLT
     preferred_leaders: tuple[int, ...] = ()  # as in LaunchOptions
-    grows: bool = False  # the command adds those of its servers that are no members yet
+    grows: bool = False  # whether the command adds its new servers to the cluster
     transport: str = "sockets"  # as in LaunchOptions
 
     def added(self, server_id: int, host: str, rpc_port: int) -> ServerPlan:
-        """A server that joins while this command runs, on this machine if that has all others."""
+        """Plan a server that is added to the cluster while this command runs."""
         member = Member(server_id, host, rpc_port)
         return ServerPlan(
             member,
@@ -189,7 +189,7 @@ class LaunchPlan:
         )
 
     def validate(self) -> None:
-        """Check that no two servers would meet at a port or in a directory.
+        """Check that the servers' ports and directories do not collide.
 
         Raises :class:`ConfigurationError`.
         """
@@ -222,7 +222,7 @@ class LaunchPlan:
 
 
 def _machine(host: str) -> str:
-    """Equal for hosts that are surely one machine: all loopback addresses are this one."""
+    """A key that is equal for hosts that are surely one machine, such as all loopback addresses."""
     return "this machine" if is_loopback(host) else host_key(host)
 
 
@@ -410,7 +410,7 @@ def _command(**given: Any) -> LaunchOptions:
 
 
 def parse(argv: Sequence[str] | None = None) -> LaunchOptions:
-    """The options that ``argv`` (without the command's name; None: this process's) asks for.
+    """Parse ``argv``, which excludes the command's name. None stands for ``sys.argv[1:]``.
 
     Ends the process, by ``SystemExit``: with status 0 after ``--help`` and ``--version``, with
     status 2 and a message on stderr if the flags are wrong.
@@ -428,8 +428,8 @@ def parse(argv: Sequence[str] | None = None) -> LaunchOptions:
 
 
 def read_options(arguments: Sequence[str]) -> LaunchOptions:
-    """Do what ``parse`` does for a program: a wrong value raises ``ConfigurationError``."""
-    # Click empties the list.
+    """Like ``parse``, but raise ``ConfigurationError`` for a wrong value instead of exiting."""
+    # Pass a copy, because click empties the list.
     with _command.make_context(program_name(), list(arguments)) as context:
         options = _command.invoke(context)
     assert isinstance(options, LaunchOptions)
@@ -439,7 +439,8 @@ def read_options(arguments: Sequence[str]) -> LaunchOptions:
 def check(options: LaunchOptions) -> LaunchPlan:
     """The plan for ``options``; see :func:`plan_launch`.
 
-    Ends the process, by ``SystemExit`` with status 2 and a message on stderr, if there is none.
+    Ends the process, by ``SystemExit`` with status 2 and a message on stderr, if the configuration
+    is invalid.
     """
     try:
         return plan_launch(options)
@@ -458,8 +459,8 @@ def _end(error: Exception) -> NoReturn:
 def plan_launch(options: LaunchOptions) -> LaunchPlan:
     """Read the files that ``options`` names and decide what is started, where and with which data.
 
-    Reads, and writes nothing. Raises :class:`ConfigurationError`, or
-    :class:`~rayft.actors.base.errors.DirectoryRefused` for a directory that is none of ours.
+    Writes nothing. Raises :class:`ConfigurationError`, or
+    :class:`~rayft.actors.base.errors.DirectoryRefused` for a foreign data directory.
     """
     options.validate()
     mode, coordination, raft = _cluster(options)
@@ -581,7 +582,7 @@ def _check_head(options: LaunchOptions, coordination: Coordination) -> None:
 def _place(
     members: Sequence[Member], joining: frozenset[int], options: LaunchOptions
 ) -> tuple[ServerPlan, ...]:
-    """A directory and a Bolt port for each: on one machine, consecutive ports in order of id."""
+    """Give each member a directory and a Bolt port. Ports on one machine are consecutive by id."""
     started: Counter[str] = Counter()
     servers = []
     for member in members:
@@ -609,7 +610,7 @@ def _as_the_directories_say(
 ) -> tuple[tuple[ServerPlan, ...], tuple[int, ...]]:
     """Return the servers to start and the removed ids, according to the data directories.
 
-    Raises ``DirectoryRefused``: a directory is none of ours, or damaged.
+    Raises ``DirectoryRefused`` if a directory is foreign or damaged.
     """
     plans = {server.member.server_id: server for server in servers}
     for server_id in _ids_of_directories(options.durability_directory):
@@ -622,7 +623,8 @@ def _as_the_directories_say(
         except IdentityDamaged:
             if len(plans) < LOCAL_SERVERS:
                 raise
-            continue  # the server will say so, and the others may be a majority
+            # That server reports the damage when it starts, and the others may be a majority.
+            continue
         if identity is not None and identity.removed:
             removed.append(server_id)
             del plans[server_id]

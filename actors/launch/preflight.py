@@ -69,7 +69,7 @@ def _problem(plan: LaunchPlan) -> str:
 
 
 def _listening_problem(host: str, port: int) -> str:
-    """Why nobody can listen there, or ""."""
+    """Try to listen on an address, and return the error text, or "" on success."""
     try:
         found = socket.getaddrinfo(
             host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
@@ -82,6 +82,6 @@ def _listening_problem(host: str, port: int) -> str:
 
 
 def check_room(directory: Path) -> None:
-    """Raises ``OSError`` if a directory's disk is full, for programs that would not say so."""
+    """Raise ``OSError`` if a directory's disk is full, which a child process would not report."""
     if shutil.disk_usage(directory).free < ROOM_BYTES_MIN:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), str(directory))

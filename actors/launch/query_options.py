@@ -215,7 +215,9 @@ QUERY_FLAGS = (
 def read_query_options(given: Mapping[str, Any]) -> QuerySettings:
     """Convert the query flags to settings. Raises ``ConfigurationError``."""
     settings = read_flags(QUERY_FLAGS, given)
-    if "bytes_max" in settings:  # an operator who sets it may rely on large queries failing
+    if "bytes_max" in settings:
+        # An explicit memory limit turns spilling off by default, because the operator may rely on
+        # large queries failing.
         settings.setdefault("disk_bytes_max", 0)
     return QuerySettings(**settings)
 

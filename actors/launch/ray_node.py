@@ -67,25 +67,28 @@ LOOPBACK = "127.0.0.2"
 NODE_START_SECONDS_MAX = 60.0
 NODE_START_TRIES = 3
 WORKER_PATH = Path(__file__).with_name("worker_path")
-TIMED_OUT = "timed out during startup"  # Ray's words
+TIMED_OUT = "timed out during startup"  # part of Ray's error message
 # The longest path of a socket below Ray's temporary directory.
 _LONGEST_SOCKET = "session_2000-01-01_00-00-00_000000_4194304/sockets/workers_0123456789ab"
-# Name servers keep an old answer for a while: 30 s in Kubernetes, in each of its caches.
+# How long to wait until this host's name resolves to this host. DNS caches keep an old answer for a
+# while: in Kubernetes, 30 s in each cache.
 OWN_NAME_SECONDS_MAX = 300.0
-# The address of this host's own name, once that is right. Another name server may still be wrong.
+# This host's name -> its verified address. It is cached because another name server may still
+# return the old address.
 _own_addresses: dict[str, str] = {}
 
 _COMMON = {
     "RAY_memory_monitor_refresh_ms": "0",
     # Ray runs its workers at niceness 15; a database is no background job.
     "RAY_worker_niceness": "0",
-    "MALLOC_ARENA_MAX": "1",  # before a worker has threads: see ``process_memory.py``
+    "MALLOC_ARENA_MAX": "1",  # must be set before a worker starts threads (``process_memory.py``)
     "RAY_USAGE_STATS_ENABLED": "0",
     "RAY_ACCEL_ENV_VAR_OVERRIDE_ON_ZERO": "0",
     "RAY_DEDUP_LOGS": "0",
     "RAY_GRACEFUL_SHUTDOWN_DRAIN_TIMEOUT_S": "0",
 }
-# A worker that is started ahead belongs to no job yet, so it could not be forked for the database.
+# Do not prestart Ray workers. A prestarted worker belongs to no job yet, and the fork server only
+# starts workers of the database's job.
 _WORKERS_ON_DEMAND = {"RAY_enable_worker_prestart": "0", "RAY_prestart_worker_first_driver": "0"}
 # Ray cannot disable its reconnect timeout (32 bits unsigned, in seconds) or its failure threshold
 # (64 bits, in health checks at least 3 s apart). This value makes both 68 years or more.
@@ -149,7 +152,7 @@ def _init_embedded(servers: int) -> None:
         configure_logging=True,
         job_config=_job(),
         _node_ip_address="127.0.0.1",
-        # Otherwise ``ray.init`` waits for the first workers, for ever if they miss their time.
+        # Otherwise ``ray.init`` waits for the first workers, for ever if their start times out.
         _system_config={"prestart_worker_first_driver": False},
     )
 
@@ -185,15 +188,14 @@ def connect_ray(address: str | None = None, **options: Any) -> None:
 def _job() -> Any:
     """The configuration of the database's Ray job, whose driver this process becomes.
 
-    Hosts take actors' classes from the package that they have, not out of Ray's tables, which is
-    what any ``code_search_path`` tells Ray. A head that has started again forgets the classes of a
-    program whose actors have all ended, and could not supply them for the actors that the program
-    starts next.
+    Setting any ``code_search_path`` makes Ray import actor classes from each host's installed
+    package instead of fetching them from the head. That matters because a restarted head forgets
+    the classes of a job whose actors have all ended, and could not supply them for new actors.
     """
     from ray.job_config import JobConfig
 
     use_released_names()
-    # For any other job than a client's, Ray puts the working directory before the search path.
+    # Without ``_client_job``, Ray would put the working directory before the search path.
     return JobConfig(code_search_path=[str(WORKER_PATH)], _client_job=True)
 
 
@@ -258,7 +260,7 @@ class RayNode:
     def start(member: Member, head: Member, gcs_directory: Path) -> RayNode:
         """Start the node, join it as a driver, and return when it is part of the cluster.
 
-        Ray gives up after 30 s, which a busy host may well take; then it is tried again.
+        Ray's startup times out after 30 s, which a busy host may exceed, so the start is retried.
 
         Raises:
             RayftError: it ended instead of starting; the message has Ray's last words.
@@ -276,7 +278,8 @@ class RayNode:
         _ask_for_token()
         choose_token(gcs_directory.parent)
         environment = {**os.environ, **_COMMON, **_PATIENT, **_WORKERS_ON_DEMAND}
-        environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "1"  # else a Mac joins no head
+        # Without this setting, a node on macOS cannot join a head.
+        environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "1"
         _set(_PATIENT)
         mark = f"rayft_{uuid.uuid4().hex}"
         place = socket_directory(len(f"/rayft-12345678/{_LONGEST_SOCKET}"))
@@ -353,7 +356,8 @@ class RayNode:
                 pass
         try:
             os.killpg(self.process.pid, signal.SIGKILL)
-        except (ProcessLookupError, PermissionError):  # macOS refuses a group of zombies
+        except (ProcessLookupError, PermissionError):
+            # macOS raises PermissionError for a process group that has only zombies.
             pass
         shutil.rmtree(self.temporary, ignore_errors=True)
 
@@ -427,10 +431,10 @@ def wait_for_head(head: Member, stopped: Any, report: Any, seconds: float = inf)
 
 
 def watched_head(head: Member) -> Callable[[], bool]:
-    """Whether the head answers at the address by which this host's Ray knows it.
+    """Return a function that probes Ray's head at the address that its name has now.
 
-    Ray looks a name up once. A head that comes back at another address is not found by those that
-    run, and makes no actors on their hosts.
+    Ray resolves the name only once. If the head comes back at another address, running nodes do not
+    find it, and it cannot create actors on their hosts.
     """
     known = replace(head, host=address_of(head.host))
     return lambda: answers(known)
@@ -448,9 +452,9 @@ def answers(head: Member) -> bool:
 def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[str]:
     command = [
         sys.executable,
-        "-P",  # no file of the working directory takes the place of a module
+        "-P",  # import no modules from the working directory
         "-m",
-        "rayft.actors.platform.ray_patches",  # Ray's own command
+        "rayft.actors.platform.ray_patches",  # the ``ray`` command with our patches
         "start",
         "--block",
         "--disable-usage-stats",
@@ -467,8 +471,8 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
         "--max-worker-port=0",
     ]
     if member.server_id == head.server_id:
-        own = ["--include-dashboard=false", "--no-monitor"]  # nobody scales this cluster
-        # A Ray without patches serves Ray Client, and ends if that port is taken.
+        own = ["--include-dashboard=false", "--no-monitor"]  # this cluster needs no autoscaler
+        # An unpatched Ray starts a Ray Client server, and exits if that server's port is taken.
         own.append(f"--ray-client-server-port={_free_port()}")
         return [*command, "--head", f"--port={member.rpc_port}", *own]
     return [*command, f"--address={_gcs_address(head)}", f"--node-manager-port={member.rpc_port}"]
@@ -496,7 +500,7 @@ def _addresses(host: str) -> list[str]:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except OSError as error:
         raise RayftError(f"the host name {host} cannot be resolved: {error}") from error
-    # A name may have both kinds; Ray's processes on all hosts must mean the same one.
+    # A name may have IPv4 and IPv6 addresses. Put IPv4 first, so that all hosts choose the same.
     return [str(entry[4][0]) for entry in sorted(found, key=lambda x: x[0] != socket.AF_INET)]
 
 

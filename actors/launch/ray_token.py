@@ -27,7 +27,7 @@ _MODE, _TOKEN, _TOKEN_PATH = "RAY_AUTH_MODE", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_
 def choose_token(directory: Path | None = None) -> None:
     """Give this process and its children the token, if Ray requires one.
 
-    ``directory``: where a host of the cluster has its data.
+    ``directory`` is the durability directory, if this host runs a server of the cluster.
 
     Raises:
         RayftError: there is none, and none can be made.
@@ -77,7 +77,7 @@ def put_token_back(directory: Path) -> bool:
 
 
 def choose_token_for_embedded() -> None:
-    """Choose Ray's token as ``choose_token`` does, or a temporary one without a home."""
+    """Like ``choose_token``, but use a temporary token if the home directory is not writable."""
     try:
         choose_token()
     except RayftError:
@@ -89,13 +89,13 @@ def _is_on() -> bool:
 
 
 def _is_ours() -> bool:
-    """Whether the operator leaves the token to us."""
+    """Whether token authentication is on, and the environment does not name a token yet."""
     own = os.environ.get(_TOKEN) or os.environ.get(_TOKEN_PATH)
     return _is_on() and not own
 
 
 def _home_file() -> Path:
-    home = os.path.expanduser("~")  # stays as it is for a user whom the system does not know
+    home = os.path.expanduser("~")  # stays "~" for a user who has no entry in the user database
     return Path(home if os.path.isabs(home) else "/nonexistent") / ".ray" / NAME
 
 

@@ -27,10 +27,10 @@ class Readiness:
     """Tracks which servers are still applying the entries that they had at the first poll."""
 
     def __init__(self) -> None:
-        self._targets: dict[int, int] = {}  # by server id: an index to be applied
+        self._targets: dict[int, int] = {}  # server id -> the log index that it must apply
 
     def left(self, statuses: Mapping[int, Mapping[str, Any] | None]) -> dict[int, int]:
-        """Entries that are left to apply, by server id; ``statuses`` as servers give them.
+        """Return how many entries each server has yet to apply, given its status by server id.
 
         A server that does not answer, or is unhealthy, is not waited for.
         """

@@ -15,14 +15,15 @@ class ServerPlan:
     """One server that this command starts."""
 
     member: Member
-    directory: Path  # absolute, on the server's own host, and nobody else's
+    directory: Path  # an absolute path on the server's own host, shared with no other server
     bolt_port: int
     # The server is not a founding member. It waits until the log makes it a member.
     joins: bool = False
     address: str = ""  # the advertised host:rpc_port; empty keeps the address that peers know
     process: int = 0  # the number of a gateway process
-    channel_port: int = 0  # where it listens for other hosts; 0: there are none
-    # For a server in a further group: the group's number, first voters and preferred leaders.
+    channel_port: int = 0  # the port for other hosts; 0 if the cluster is on one machine
+    # For a server outside the first Raft group: its group's number, founding voters and preferred
+    # leaders.
     group: int = 0
     founders: tuple[int, ...] = ()
     preferred_leaders: tuple[int, ...] = ()

@@ -9,12 +9,13 @@ A server that says that it must not take part any more (it was removed, or it lo
 *retired*: it is not started again, its gateway goes too, and the operator is told why. Where this
 command runs all servers of the cluster, it also starts those that ``ADD SERVER`` asks for.
 
-A host also runs a server for each further group that its copy of the catalog gives it. Such a
-server has no gateway of its own, and is retired alone.
+A host also runs a server for each *further* group (a Raft group other than the first) that its copy
+of the catalog assigns to it. Such a server has no gateway of its own, and retiring it does not
+affect the host's other servers.
 
-``RESTART SERVER`` ends a host's servers and gateway gracefully and starts them again. A command
-that runs one host of several ends for that, with ``renewal`` set, and its caller starts it anew: so
-it runs what has been installed meanwhile.
+``RESTART SERVER`` stops a host's servers and gateway gracefully and starts them again. If this
+command runs one host of several, the supervisor instead ends with ``renewal`` set. Its caller then
+re-executes the command, which picks up a newly installed version.
 """
 
 from __future__ import annotations
@@ -67,11 +68,11 @@ from rayft.actors.platform.process_memory import machine_bytes
 __all__ = ["Supervisor"]
 
 
-# A server hands over before it stops, finishes what is queued, and takes a snapshot if need be.
+# Before it stops, a server transfers its leadership, finishes queued work, and may take a snapshot.
 SERVER_STOP_SECONDS_MAX = 30.0
 GATEWAY_STOP_SECONDS_MAX = 10.0
-# The same on a host that is cut off from Ray's head. A majority may be waiting for this server, and
-# clients of this gateway for the majority.
+# The shorter timeout for stopping a gateway on a host that is cut off from Ray's head. The cluster
+# may need this host's server for a majority, while the gateway's clients wait for that majority.
 GATEWAY_STOP_SECONDS_MAX_CUT_OFF = 2.0
 # The timeout for joining background threads, which wait for a gateway to stop or for other servers.
 BACKGROUND_SECONDS_MAX = 15.0
@@ -87,14 +88,16 @@ LEADER_SECONDS = 1.0
 # restarts without it.
 HEAD_SECONDS_MAX = 10.0
 HEAD_SECONDS_MAX_FOR_GATEWAY = 30.0
-# How often servers of other hosts are looked for: while some are missing, and otherwise.
+# The intervals between searches for other hosts' servers: the first applies while some are missing,
+# the second once all were found.
 SEARCH_SECONDS = 1.0
 SEARCH_IDLE_SECONDS = 5.0
 # The limit on the calls that one caller may queue for an unresponsive actor.
 PENDING_CALLS_MAX = 5_000
 
-# Ray's threads for each kind of call. A ``watch`` holds its thread for as long as both ends live,
-# a handle's request until it is answered. Further watches queue, and end with the actor as well.
+# The number of threads in each of an actor's Ray concurrency groups. A ``watch`` call holds its
+# thread while the caller and the actor live, and a handle's request until it is answered. Watches
+# beyond the limit queue, and still end when the actor dies.
 _SERVER_GROUPS = {"control": 2, "peer": 1, "client": 1, "watch": 64}
 _GATEWAY_GROUPS = {"control": 2, "server": 1, "handle": 64, "watch": 64}
 
@@ -129,19 +132,21 @@ class Supervisor:
         self._head = head
         self._servers: dict[int, Child] = {}
         self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
-        self._further: dict[tuple[int, int], Child] = {}  # by server id and group
-        self._launched: set[tuple[int, int]] = set()  # the same, with starting and retired ones
+        # The servers outside the first Raft group, by (server id, group).
+        self._further: dict[tuple[int, int], Child] = {}
+        # The keys of ``_further``, plus those of servers that are starting or retired.
+        self._launched: set[tuple[int, int]] = set()
         self._hosts = {server.member.server_id: server for server in plan.servers}
-        self._catalog = NO_GROUPS  # the newest that a host of this command has
+        self._catalog = NO_GROUPS  # the newest catalog of Raft groups among this command's hosts
         self._neighbours = Discovery(
             self._introductions, report, _endpoint_of(plan), _ports_of(plan)
         )
         members = plan.coordination.members
-        # host:rpc_port of each server, as the file says, and then the log.
+        # Each server's host:rpc_port: from the coordination file at first, later from the Raft log.
         self._places = {m.server_id: write_host_port(m.host, m.rpc_port) for m in members}
         self._bolt_settings: dict[int, BoltSettings] = {}  # by server id
         self._deaths: dict[tuple[str, int, int, int], int] = {}
-        self._pending = 0  # children that are being started again, or ended
+        self._pending = 0  # the number of children that are being restarted or stopped
         self._search = plan.mode == "one"
         # The number of cluster members, as far as it is known.
         self._members = len(plan.coordination.founders)
@@ -149,13 +154,15 @@ class Supervisor:
         self._noticed = not plan.bolt.authentication.enabled  # see ``report_notice``
         # Servers that are being started again, or that ADD SERVER asked for.
         self._starting: set[int] = set()
-        self._served: set[int] = set()  # servers whose Bolt port is this command's
-        self.verdicts: dict[int, dict[str, str]] = {}  # why servers of ours were retired
+        self._served: set[int] = set()  # the ids of servers whose Bolt port we have opened
+        # Server id -> why that server has stopped permanently.
+        self.verdicts: dict[int, dict[str, str]] = {}
         self.renewal = False  # whether the whole command is to be restarted
         # A restart is needed, because a child has died while Ray's head is down.
         self.cut_off = False
         self._lock = threading.Lock()
-        # Further gateway processes start one at a time, or a server would wait behind them in Ray.
+        # Additional gateway processes start one at a time. Otherwise a starting server would queue
+        # behind them in Ray.
         self._sibling_start = threading.Lock()
         self._unborn: list[Any] = []  # handles of children that are being started
         self._threads: list[threading.Thread] = []
@@ -210,13 +217,14 @@ class Supervisor:
     def run(self, leader: tuple[int, int]) -> None:
         """Watch and replace the children until ``stopping`` is set.
 
-        It also returns when the Ray node has ended. ``leader`` is the last one that was reported.
+        It also returns when the Ray node has ended. ``leader`` is the (leader, term) pair that was
+        last reported to the operator.
         """
         next_look = 0.0
         while not self.stopping.is_set() and self._ground():
             children = {call: c for c in self._children() for call in (c.watch, c.restart) if call}
             if not self.serves:
-                return  # all of them are retired
+                return  # all servers have stopped permanently
             done, _ = ray.wait(list(children), num_returns=1, timeout=0.5) if children else ([], [])
             if not children:
                 self.stopping.wait(0.5)
@@ -248,7 +256,7 @@ class Supervisor:
                 return known
 
     def all_refused(self) -> bool:
-        """Whether all servers here have ended because they must not take part. ``run`` says why."""
+        """Whether all of this command's servers have stopped permanently. ``run`` reports why."""
         with self._lock:
             servers = list(self._servers.values())
         return all(child.verdict(0) for child in servers)
@@ -279,11 +287,13 @@ class Supervisor:
     def stop(self) -> None:
         """Stop all children cleanly.
 
-        A command's only server hands its leadership to one of another command; where this command
-        runs all of them there is nobody to hand it to. Gateways end after the servers, because they
-        may have clients that wait for the next leader. When this returns nothing here calls Ray any
-        more: a call after ``ray.shutdown`` would start another Ray. A command that is cut off from
-        Ray's head does not shut Ray down, and does not wait for such calls: they take minutes.
+        If this command runs one server, that server transfers its leadership to another host. If it
+        runs all servers, there is no transfer. Gateways stop after the servers, because their
+        clients may be waiting for the next leader.
+
+        On return, no background thread calls Ray any more, since a call after ``ray.shutdown``
+        would start a new Ray. The exception is a command that is cut off from Ray's head: it
+        neither shuts Ray down nor waits for pending calls, which would take minutes.
         """
         self.stopping.set()
         self._end_children()
@@ -320,7 +330,7 @@ class Supervisor:
 
     @property
     def serves(self) -> bool:
-        """Whether there is a child to be stopped."""
+        """Whether any server or gateway is running, or is being restarted or stopped."""
         with self._lock:
             return bool(self._servers or self._gateways or self._pending)
 
@@ -332,17 +342,17 @@ class Supervisor:
         return [child.introduction for child in self._children()]
 
     def _take_gateways(self, server_id: int) -> list[Child]:
-        """All processes of a server's gateway, which are not watched from now on."""
+        """Stop watching all processes of a server's gateway, and return them."""
         return [self._gateways.pop(key) for key in list(self._gateways) if key[0] == server_id]
 
     def _take_further(self, server_id: int) -> list[Child]:
-        """A host's servers of further groups, which are not watched from now on."""
+        """Stop watching a host's servers outside the first Raft group, and return them."""
         return [self._further.pop(key) for key in list(self._further) if key[0] == server_id]
 
     # ----------------------------------------------------------------- further groups
 
     def _follow_catalog(self) -> None:
-        """Start the servers that the catalog gives to our hosts, and end those that it does not."""
+        """Start and stop the servers of additional Raft groups, so that they match the catalog."""
         hosts = [plan for host, plan in list(self._hosts.items()) if host not in self.verdicts]
         found = (self._catalog, *map(self._catalog_of, hosts))
         self._catalog = catalog = max(found, key=lambda one: one.version)
@@ -524,7 +534,7 @@ class Supervisor:
             if child.is_stalled(now):
                 self._report(f"{child.name} does not answer, and is ended")
                 child.kill()
-            # One missed probe may be a long step.
+            # Tell the server only after two missed probes, since one slow operation can cause one.
             elif child.missed_probes > 1 and (server := self._servers.get(server_id)):
                 server.introduction.handle.gateway_silent.remote(child.name)
 
@@ -590,7 +600,8 @@ class Supervisor:
             if self._search and not self._reaches_head(maker == self._new_server):
                 return
             if plan.process and (plan.member.server_id, 0) not in self._gateways:
-                wait = BACKOFF_SECONDS[1]  # clients wait for the first process
+                # The first gateway process starts first, since clients wait for it.
+                wait = BACKOFF_SECONDS[1]
                 continue
             try:
                 with self._sibling_start if plan.process else nullcontext():
@@ -611,7 +622,8 @@ class Supervisor:
     def _reaches_head(self, for_server: bool) -> bool:
         """Whether Ray can make actors; if not, this command is to be restarted without it.
 
-        That ends what still runs here, so it is put off for a gateway: clients find another one.
+        That restart stops everything on this host. So if only a gateway is missing, the head gets
+        more time: clients can use another gateway meanwhile.
         """
         seconds = HEAD_SECONDS_MAX if for_server else HEAD_SECONDS_MAX_FOR_GATEWAY
         if self._head is None or self._head.answers_within(seconds):
@@ -625,7 +637,7 @@ class Supervisor:
     # ----------------------------------------------------------------- restarting
 
     def _asked_to_restart(self, child: Child) -> None:
-        """Handle a server's request for a restart, unless the call ended by its death."""
+        """Restart a server whose ``restart_wanted`` call has returned. A failed call is ignored."""
         asked, child.restart = child.restart, None
         try:
             ray.get(asked, timeout=1)
@@ -754,7 +766,7 @@ class Supervisor:
             self._start_siblings(plan)
             bolt = f"{self._plan.bolt_address}:{plan.bolt_port}"
             self._report(f"server {server_id}: Bolt on {bolt}, data in {plan.directory}")
-        except Exception as error:  # the statement that asked for it will say that it did not come
+        except Exception as error:  # ADD SERVER will tell its client that the server did not appear
             if not self.stopping.is_set():
                 self._report(f"server {server_id} cannot be started: {error}")
         finally:
@@ -785,7 +797,7 @@ class Supervisor:
         return any({*group.servers} - found(group.number) - own for group in self._catalog.further)
 
     def _all_places(self) -> dict[int, str]:
-        """The members of all groups, and the listed hosts that no group may have yet."""
+        """Return host:rpc_port by id, for all groups' members and all hosts marked with "join"."""
         coordination = self._plan.coordination
         listed = (one for one in coordination.members if one.server_id in coordination.joining)
         places = {one.server_id: write_host_port(one.host, one.rpc_port) for one in listed}
@@ -795,7 +807,8 @@ class Supervisor:
     def _note_members(self, status: dict[str, Any]) -> None:
         self._members = max(1, len(status["members"]))
         if status["members"]:
-            # The leader records the addresses of the first members; until then the file has them.
+            # Until the leader has logged the founders' addresses, use those of the coordination
+            # file.
             places = {
                 server_id: address or self._places.get(server_id, "")
                 for server_id, _, address in status["members"]
@@ -839,7 +852,7 @@ def _why_again(ended: Child) -> str:
 
 
 def _endpoint_of(plan: LaunchPlan) -> str:
-    """Where a command's one server listens for other hosts; "" if there are none."""
+    """The endpoint at which this command's server listens for other hosts; "" if it has none."""
     server = plan.servers[0]
     if plan.mode != "one" or not server.channel_port:
         return ""

@@ -1,8 +1,8 @@
-"""Has the Neo4j driver tell the offset ``Z`` from the zone ``UTC`` while a command runs.
+"""Patches the Neo4j driver to distinguish the offset ``Z`` from the named zone ``UTC``.
 
 Date-times that differ only in that are not equal in Cypher. The driver asks ``pytz.FixedOffset``
 for each offset, and that returns the named zone for zero. The driver has no option for this, and
-commands need it to read other products. The handle does not use the driver's decoding.
+commands need the driver to read other products. The handle does not use the driver's decoding.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Starts a program with the jemalloc that Ray ships for its own processes on Linux.
 
-The ``malloc`` of glibc searches lists of free pieces, and so gets slower as a heap gets fragmented.
-A server's heap is large and lives long. jemalloc keeps pieces by size, and takes the same time in
+The ``malloc`` of glibc searches free lists, so it gets slower as the heap fragments. A server's
+heap is large and long-lived. jemalloc keeps free blocks by size class, and takes the same time in
 any heap.
 """
 
@@ -17,12 +17,12 @@ __all__ = ["shipped_with_ray", "with_jemalloc"]
 
 # See jemalloc(3).
 _OPTIONS = (
-    "narenas:1",  # one thread runs Python at a time
+    "narenas:1",  # one arena is enough, since only one thread runs Python at a time
     # Thread caches cannot be trimmed, so they keep only a few freed blocks, of up to 4 KiB.
     "tcache_nslots_small_max:40",
     "lg_tcache_max:12",
-    "dirty_decay_ms:2000",  # for gateways, which never ask for free pages to be returned
-    f"oversize_threshold:{32 * 2**20}",  # the pages of smaller arrays are used again, as by glibc
+    "dirty_decay_ms:2000",  # return free pages after 2 s, because gateways never ask for that
+    f"oversize_threshold:{32 * 2**20}",  # reuse the pages of arrays below this size, as glibc does
     # jemalloc never frees a slab's metadata. With one-page slabs, a large query would permanently
     # leave 3% of its memory behind.
     "slab_sizes:1-512:8",
@@ -38,10 +38,10 @@ def shipped_with_ray() -> str | None:
 
 
 def with_jemalloc(command: list[str], shipped: str | None) -> list[str]:
-    """The command that runs ``command`` with the library ``shipped``, if that is possible.
+    """Wrap ``command`` so that it preloads the jemalloc at the path ``shipped``, if possible.
 
     As for Ray's own processes, ``RAY_JEMALLOC_LIB_PATH`` names another library, or none if it is
-    empty, and an ``LD_PRELOAD`` of the operator's goes first.
+    empty, and the command is unchanged if the operator has set ``LD_PRELOAD``.
     """
     library = os.environ.get("RAY_JEMALLOC_LIB_PATH", shipped)
     env = shutil.which("env", path=os.defpath)

@@ -4,8 +4,8 @@ Ray gives each of its workers the value 1000: end this before anything else. Tha
 can be retried, but not a database. So servers and gateways restore the value of the command that
 started them: 0, or what the operator chose (``OOMScoreAdjust`` of systemd, ``choom``).
 
-Every process may lower its own value again to the lowest that a privileged one has given it; for
-less it needs a privilege (CAP_SYS_RESOURCE). So this works for any user.
+This works for any user. A process may lower its value as far as the last one that a privileged
+process has set for it. Only going below that needs CAP_SYS_RESOURCE.
 """
 
 from __future__ import annotations

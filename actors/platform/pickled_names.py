@@ -10,8 +10,8 @@ A pickle names each class by its module, and the first releases had the top-leve
 * All other old names are modules in ``rayft/former/``. ``loads`` reads stored functions with them,
   even if the user has a package of the same name.
 
-``tests/released/`` holds pickles of released versions. A new class that travels needs an entry here
-only when it moves.
+``tests/released/`` holds pickles of released versions. A new class that is sent between servers
+needs an entry here only when it moves to another module.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ BETWEEN_SERVERS = {
 
 
 class _Alias(ModuleType):
-    """A module or package that is in no file; it loads each class when it is asked for."""
+    """A synthetic module with an old name, which imports each class from its current module."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name, "Names in pickles of earlier releases of Rayft.")
@@ -61,7 +61,9 @@ class _Alias(ModuleType):
 
 
 def use_released_names() -> None:
-    """Make this process, which must be the database's own, read and write the released names.
+    """Make this process pickle and unpickle classes under the module names of old releases.
+
+    Call it only in the database's own processes, never in a user's program.
 
     The top-level name ``actors`` is taken from now on, because ``pickle`` imports it on the way to
     any module below it, and would otherwise run a file of the user's.

@@ -10,11 +10,12 @@ __all__ = ["on_node"]
 
 
 def on_node(node: str) -> dict[str, Any]:
-    """Ray's options for running on a node, whatever its CPUs and the other nodes do."""
+    """Ray's options that pin an actor or task to a node, even if that node has no free CPU."""
     return {
         "num_cpus": 0,
-        # One byte. Ray asks the creator's node to place an actor that needs a resource. For any
-        # other actor, Ray 2.57 asks a random node, which may be dead or not know this one yet.
+        # Request one byte of memory. Ray asks the creator's node to place an actor that needs a
+        # resource. For any other actor, Ray 2.57 asks a random node, which may be dead or not know
+        # this one yet.
         "memory": 1,
         "scheduling_strategy": NodeAffinitySchedulingStrategy(node, soft=False),
     }

@@ -9,8 +9,9 @@ scarce, objects therefore come from ``malloc``, where a survivor holds on to a f
 C library. A server asks it to return its free pages. It uses a single arena, which costs nothing
 where one thread runs at a time.
 
-A server has no transparent huge pages. NumPy asks for them under large arrays, and that outlasts an
-array. Linux would then fill 2 MiB around each survivor again, after they were returned.
+A server disables transparent huge pages. NumPy requests them for large arrays, and the request
+stays in effect after an array is freed. Linux would then refill 2 MiB around each surviving object,
+although those pages had been returned.
 
 Python's garbage collector runs whenever 700 more objects live than before. The transactions in
 progress alone are more than that. Each collection would walk the tables of chunks that they have
@@ -47,14 +48,15 @@ _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_AL
 _YOUNG_OBJECTS_MAX = 20_000
 # With at least this much memory per server, the memory that Python's allocator retains is harmless.
 _AMPLE_BYTES = 2 * 2**30
-# The files with limits, by version. Above memory.high, Linux slows a process almost to a halt.
+# The files that hold memory limits, by cgroup version. Above memory.high, Linux slows a process
+# almost to a halt.
 _CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")}
 
 
 class ProcessMemory:
     """The memory of a process that is not measured, as in the simulator: it never runs short."""
 
-    machine_bytes = 1 << 50  # for all processes of the host, or of the container
+    machine_bytes = 1 << 50  # the memory that all processes of the host or container share
     empty_bytes = 0  # the process's memory before it loaded data
     shared_bytes = 0  # the part of ``empty_bytes`` charged to processes that share its pages
     has_program = False  # a user's program runs in the process, and its data counts, too
@@ -67,7 +69,7 @@ class ProcessMemory:
         """Return freed memory to the operating system."""
 
     def collect(self) -> None:
-        """Free objects that only refer to one another."""
+        """Run the garbage collector, to free reference cycles."""
 
 
 class MeasuredMemory(ProcessMemory):
@@ -126,8 +128,9 @@ def _malloc_trim() -> Callable[[], object] | None:
 def _configure_malloc() -> None:
     library = ctypes.CDLL(None)
     if hasattr(library, "mallctl"):
-        # jemalloc 5.3 makes its first arena before it reads this option. The arena would return
-        # any 8 MiB of free pages at once, and a large query would spend half its time on faults.
+        # jemalloc 5.3 makes its first arena before it reads ``oversize_threshold``, so set it here.
+        # The arena would return any 8 MiB of free pages at once, and a large query would spend half
+        # its time on faults.
         value, length = ctypes.c_size_t(), ctypes.c_size_t(ctypes.sizeof(ctypes.c_size_t))
         read, write = (ctypes.byref(value), ctypes.byref(length)), (ctypes.byref(value), length)
         library.mallctl(b"opt.oversize_threshold", *read, None, ctypes.c_size_t(0))
@@ -138,7 +141,10 @@ def _configure_malloc() -> None:
 
 
 def _shared_bytes() -> int:
-    """Anonymous memory less its proportional share (proc_pid_smaps(5)); 0 if it is not known."""
+    """The part of this process's anonymous memory that is charged to processes which share it.
+
+    That is Anonymous minus Pss_Anon (proc_pid_smaps(5)), or 0 if they are not known.
+    """
     try:
         text = Path("/proc/self/smaps_rollup").read_text()
     except OSError:
@@ -152,7 +158,10 @@ def _shared_bytes() -> int:
 
 
 def is_scarce(limit_bytes: int, servers: int, root: Path = Path("/")) -> bool:
-    """Whether ``servers`` local servers, each with this limit (0: none), need ``malloc``."""
+    """Whether memory is so scarce that servers should run with ``PYTHONMALLOC=malloc``.
+
+    ``limit_bytes`` is each server's memory limit, or 0 for none. ``servers`` is their number.
+    """
     return bool(limit_bytes) or machine_bytes(root) < servers * _AMPLE_BYTES
 
 
@@ -169,9 +178,9 @@ def _cgroup_limits(root: Path) -> Iterator[int]:
 
 
 def cgroup_folders(controller: str, root: Path) -> Iterator[tuple[int, Path]]:
-    """The version and the folder of this process's cgroups, and of those above them (cgroups(7)).
+    """Yield (cgroup version, folder) for this process's cgroups and their ancestors (cgroups(7)).
 
-    A container may see its own cgroup at the top, under a path that does not exist for it.
+    Inside a container, the listed path may not exist, and the container's cgroup is the top folder.
     """
     try:
         lines = (root / "proc/self/cgroup").read_text().splitlines()

@@ -20,15 +20,17 @@ class _Last:
         pass
 
     def __del__(self) -> None:
-        if not self._is_finalizing():  # by then no other thread runs
+        if not self._is_finalizing():
+            # During finalization it is too late, since no other thread runs.
             self._function()
 
 
 def after_exit_handlers(function: Callable[[], None]) -> None:
     """Call ``function`` at the program's end, after all ``atexit`` handlers.
 
-    Those run in the reverse order of their registration, so a handler of ours would run before the
-    program's older ones. But Python releases the handlers only when all have run.
+    Handlers run in the reverse order of their registration, so a plain handler of ours would run
+    before the program's older ones. But Python frees the handlers only after all have run, so we
+    register an object whose ``__del__`` calls ``function``.
     """
     atexit.register(_Last(function))
 
@@ -36,7 +38,8 @@ def after_exit_handlers(function: Callable[[], None]) -> None:
 def import_executors() -> None:
     """Import the module of ``ThreadPoolExecutor``, which uvloop, pyarrow and others import.
 
-    Once the main thread has ended, that import fails over a hook for the end of the main thread.
+    Once the main thread has ended, that import fails because it can no longer register its exit
+    hook. It is then repeated with the registration disabled.
     """
     try:
         importlib.import_module("concurrent.futures.thread")

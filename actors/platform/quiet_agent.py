@@ -5,9 +5,9 @@ none. With ``--idle`` this program writes those that its arguments name, and end
 it replaces the agent of the dashboard, and on a node that only runs the database also the agent
 that prepares environments for tasks (``runtime_env``).
 
-On other nodes, with ``--until-asked``, it listens in that agent's place, and becomes the agent when
-somebody connects: few tasks have an environment of their own, and each start would spend a second
-of a processor on the agent.
+On other nodes, with ``--until-asked``, this program listens on the port of the ``runtime_env``
+agent, and executes the real agent on the first connection. Few tasks need that agent, and starting
+it takes a second of processor time.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from pathlib import Path
 
 __all__: list[str] = []
 
-# Files beside Ray's own; the node's id follows.
+# The names of the port files in Ray's session directory. The node's id is appended to each.
 DASHBOARD_PORTS = ("metrics_agent_port", "metrics_export_port", "dashboard_agent_listen_port")
 ENVIRONMENT_PORTS = ("runtime_env_agent_port",)
 ADDRESS = "--node-ip-address="

@@ -1,4 +1,4 @@
-"""Every change that Rayft makes to Ray's code or private state. ``DESIGN.md`` has their gains.
+"""All patches to Ray's code and private state. ``DESIGN.md`` says what each one gains.
 
 Rayft works without all of them. They are applied only to the versions of Ray that they were tried
 with, and not if ``RAYFT_PATCH_RAY`` is 0.
@@ -35,8 +35,11 @@ __all__ = [
 ]
 
 OLDEST_RAY, NEWEST_RAY = (2, 57), (2, 61)
-RAY_THAT_FORKS = (2, 61)  # an older one reads a worker's environment only when it is imported
-PARENT = "RAYFT_NODE_PARENT"  # the variable with the id of the process that a node ends with
+# The first version whose workers can be forked. Older versions read a worker's environment only
+# when Ray is imported.
+RAY_THAT_FORKS = (2, 61)
+# This variable holds the process id of the node's parent. The node exits when that process does.
+PARENT = "RAYFT_NODE_PARENT"
 _HERE = Path(__file__).parent
 _AGENT = "--dashboard_agent_command="
 _SESSION = "--session_dir="
@@ -44,12 +47,13 @@ _NODE = "--node_id="
 _WORKERS = "--python_worker_command="
 _ENVIRONMENTS = "--runtime_env_agent_command="
 _STARTING = "--maximum_startup_concurrency="
-# Ray starts one worker for each core at a time. A fork mostly waits while it starts.
+# The minimum number of workers that may start at once. Ray's default is one per core, but a forked
+# worker spends most of its startup waiting.
 _STARTING_FORKS_MIN = 8
 
 
 def _ray_version() -> tuple[int, ...]:
-    """Ray's major and minor version, without the time that its import takes."""
+    """Ray's major and minor version, read without importing Ray, which is slow."""
     return tuple(map(int, version("ray").split(".")[:2]))
 
 
@@ -66,11 +70,11 @@ def can_fork_workers() -> bool:
 def patch_nodes(*, alone: bool = False) -> None:
     """Give the Ray nodes that this process starts from now on no dashboard, and forked workers.
 
-    ``--include-dashboard=false`` leaves out its pages alone. A process of the dashboard still
-    starts on the head, and an agent on each host, which looks at all processes every few seconds.
+    ``--include-dashboard=false`` disables only the web pages. Ray would still start a dashboard
+    process on the head, and on each host an agent that polls all processes every few seconds.
 
-    ``alone``: the nodes run nothing but the database, so no task needs an environment of its own.
-    Call it before Ray is imported: the fork server then imports at the same time.
+    ``alone`` says that the nodes run only the database, so no task needs a ``runtime_env``. Call
+    this function before importing Ray, so that the fork server's imports run in parallel with ours.
     """
     if not is_patched():
         return
@@ -83,9 +87,10 @@ def patch_nodes(*, alone: bool = False) -> None:
         return usual(with_quiet_agent(command, forks, alone=alone), *arguments, **options)
 
     vars(services)["start_ray_process"] = start_ray_process
-    for service in ("start_api_server", "start_ray_client_server"):  # no flag leaves them out
+    # Ray has no flag that disables these services.
+    for service in ("start_api_server", "start_ray_client_server"):
         setattr(node.Node, service, lambda _node, **_options: None)
-    if alone:  # ``ray start`` has options against an autoscaler and a reader of logs
+    if alone:  # disable the autoscaler and the log monitor, as flags do for ``ray start``
         without: dict[str, Any] = {"no_monitor": True, "include_log_monitor": False}
         vars(parameter)["RayParams"] = partial(parameter.RayParams, **without)
 
@@ -93,7 +98,7 @@ def patch_nodes(*, alone: bool = False) -> None:
 def on_sigterm_during_start(end: Callable[[], None]) -> None:
     """Have Ray install ``end`` as its handler of SIGTERM. ``end`` must not return or raise.
 
-    Ray's own handlers raise SystemExit. If Ray's binary part is only half set up then, the process
+    Ray's own handlers raise SystemExit. If Ray's native code is only half set up then, the process
     aborts.
     """
     if is_patched():

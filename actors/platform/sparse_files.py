@@ -1,8 +1,9 @@
-"""Holes in files, and the locks that show under which of its names a file is in use. Linux only.
+"""Punches holes in files, and tracks by locks which hard links of a file are in use. Linux only.
 
-Each name of a file stands for one byte, on which its users hold a shared lock. These are locks of
-open file descriptions (``fcntl(2)``). So they also conflict within a process, and last until the
-last descriptor and the last mapping are gone, also if the process is killed.
+Each name of a file is hashed to a byte offset. Whoever uses the file under that name holds a shared
+lock on that byte. These are locks of open file descriptions (``fcntl(2)``). So they also conflict
+within a process, and last until the last descriptor and the last mapping are gone, also if the
+process is killed.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ _FREEING_FILE_SYSTEMS = (0xEF53, 0x58465342, 0x01021994)
 
 
 def lock_name(descriptor: int, name: str) -> bool:
-    """Show that a file is in use under a name. Returns False if that name is excluded.
+    """Mark a file as in use under ``name``. Returns False if ``exclude_other_names`` blocks it.
 
     Like all functions here, it raises ``OSError`` if the system cannot do that.
     """
@@ -32,9 +33,10 @@ def lock_name(descriptor: int, name: str) -> bool:
 
 
 def exclude_other_names(descriptor: int, name: str) -> bool:
-    """Keep a file from being used under other names. Returns False if it is in such use."""
+    """Lock out all other names of a file. Returns False if one of them is in use."""
     byte = _byte_of(name)
-    return _lock(descriptor, 0, byte) and _lock(descriptor, byte + 1, 0)  # 0 has no end
+    # A length of 0 locks all bytes from the start offset on.
+    return _lock(descriptor, 0, byte) and _lock(descriptor, byte + 1, 0)
 
 
 def punch_hole(descriptor: int, offset: int, size: int) -> None:

@@ -1,8 +1,8 @@
 """Keeps the Neo4j driver from loading pandas and pyarrow, in processes that never need them.
 
 The driver loads both wherever they are installed, to turn results into tables. That is a fifth of
-all that a server or gateway imports when it starts, and there are six of these on one machine. Only
-its types and times are wanted there. Whoever imports pandas afterwards gets it.
+all that a server or gateway imports when it starts, and a local cluster has six such processes.
+They need only the driver's value types. A later ``import pandas`` works as usual.
 """
 
 from __future__ import annotations

@@ -56,7 +56,8 @@ class ForkServer:
 
     def __init__(self, modules: Sequence[str]) -> None:
         self._path = ""
-        # Both processes have the socket. Its path is known only once Ray has a session.
+        # The fork server inherits this socket. It is bound later, because its path is known only
+        # once Ray has a session.
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         file = self._listener.fileno()
         program = [sys.executable, "-P", __file__, str(os.getpid()), str(file), *modules]
@@ -65,7 +66,8 @@ class ForkServer:
             pass_fds=[file],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
-            stderr=subprocess.DEVNULL,  # a worker that starts by itself says what is wrong
+            # If the fork server fails, workers start normally and report the error.
+            stderr=subprocess.DEVNULL,
         )
 
     def listen(self, path: str) -> str:
@@ -99,7 +101,8 @@ class _Forks:
         self._imported = _module_files()
         gc.enable()
         gc.collect()
-        gc.freeze()  # the collector touches no object from before, so its memory stays shared
+        # The collector skips all existing objects, so their pages stay shared with the forks.
+        gc.freeze()
 
     def serve(self, seconds: float) -> None:
         """Wait up to ``seconds`` for one request and answer it. Never returns in the fork."""
@@ -148,7 +151,9 @@ def _module_files() -> dict[str, tuple[int, int, int]]:
 
 
 def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]]:
-    """The request as worker_start.py sends it: JSON up to the end, standard files with its start.
+    """Read a request of ``worker_start.py``, and return it with the standard file descriptors.
+
+    The request is JSON up to the end of the stream. The descriptors arrive with its first bytes.
 
     Raises:
         ValueError: it is none.
@@ -173,14 +178,14 @@ def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]]:
 
 
 def _become(request: dict[str, Any], files: list[int]) -> None:
-    """Go on as the program that was asked for, as if it had been started by itself."""
+    """In the forked child, run the requested program as if it were a new process. Never returns."""
     status = 1
     try:
-        os.setpgid(0, 0)  # Ray ends a worker's whole group
+        os.setpgid(0, 0)  # use a separate process group, since Ray kills a worker's whole group
         signal.signal(signal.SIGCHLD, signal.SIG_DFL)
         for number, file in enumerate(files):
             os.dup2(file, number)
-        os.closerange(STANDARD_FILES, FILES_MAX)  # the fork server's own
+        os.closerange(STANDARD_FILES, FILES_MAX)  # close the fork server's descriptors
         resource.setrlimit(resource.RLIMIT_NOFILE, tuple(request["open_files"]))
         os.chdir(request["directory"])
         os.environ.clear()

@@ -1,9 +1,9 @@
 """The command that Ray runs for each worker: has it forked off the node's fork server.
 
-Arguments: that server's socket, Ray's program that sets a worker up, and that program's arguments.
-Ray's program runs as usual where the worker needs an environment of its own (``runtime_env``),
-where nobody answers, and for users' jobs, which must not inherit the database's allocator and
-modules. Imports little, as it runs once for each worker: see ``worker_forks.py``.
+The arguments are the fork server's socket, Ray's worker setup program, and that program's
+arguments. Ray's program runs as usual if the worker needs a ``runtime_env``, if the fork server
+does not answer, or if the job is a user's, which must not inherit the database's allocator and
+modules. This module imports little, because it runs once for each worker. See ``worker_forks.py``.
 """
 
 from __future__ import annotations
@@ -26,9 +26,11 @@ JOB_FILE = "RAYFT_JOB_FILE"
 
 
 def worker_command(arguments: list[str]) -> list[str] | None:
-    """The worker's program and arguments, if it runs in the interpreter and with the environment
-    that the node has; otherwise none."""
-    context: dict[str, object] = {}  # Ray leaves out an empty one
+    """Return the worker's program and arguments, or None if the worker cannot be forked.
+
+    Only a worker that uses the node's own interpreter and environment can be forked.
+    """
+    context: dict[str, object] = {}  # Ray omits the argument if the context is empty
     language = ""
     command = []
     for argument in arguments:
@@ -56,7 +58,7 @@ def _is_for_the_database() -> bool:
 
 
 def _fork(path: str, command: list[str]) -> bool:
-    """Whether the fork server has started the worker."""
+    """Ask the fork server to start the worker, and return whether it has done so."""
     request = {
         "command": command,
         "environment": dict(os.environ),

@@ -1,4 +1,4 @@
-"""Arrays of positions: ranges end to end, pieces, the order by several keys, and shared objects."""
+"""NumPy helpers: concatenating ranges, batching rows, sorting by several keys, deduplicating."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ def spans(starts: IntArray, counts: IntArray) -> IntArray:
 
 
 def pieces(sizes: npt.NDArray[Any], total_max: int) -> Iterator[slice]:
-    """Cut rows into pieces whose ``sizes`` add up to ``total_max`` at most, or that are one row."""
+    """Split rows into slices whose ``sizes`` add up to at most ``total_max``.
+
+    A row that exceeds the limit gets a slice of its own.
+    """
     ends, start = sizes.cumsum(), 0
     while start < len(ends):
         done = ends[start - 1] if start else 0
@@ -35,7 +38,10 @@ def pieces(sizes: npt.NDArray[Any], total_max: int) -> Iterator[slice]:
 
 
 def distinct_objects(values: ObjectArray) -> tuple[ObjectArray, IntArray]:
-    """Each of some objects once, by identity, in a new array; and the place of each row's."""
+    """Deduplicate objects by identity.
+
+    Returns a new array of the distinct objects, and each input row's index in that array.
+    """
     if len(values) < 2:
         return values.copy(), np.zeros(len(values), np.int64)
     ids = np.fromiter(map(id, values.tolist()), np.int64, len(values))
@@ -48,10 +54,13 @@ def distinct_objects(values: ObjectArray) -> tuple[ObjectArray, IntArray]:
 
 
 def stable_order(keys: Sequence[npt.NDArray[Any]]) -> IntArray:
-    """The order of rows by numbers without NaN, the most important key first. Ties keep theirs.
+    """Return the permutation that sorts rows stably by several numeric keys.
 
-    NumPy sorts integers several times as fast as it finds their order. So this is a radix sort
-    from the least significant digit, in which a digit shares an integer with its row's position.
+    The most significant key comes first. No key may contain NaN.
+
+    NumPy's ``sort`` of integers is several times faster than its ``argsort``. So this is a radix
+    sort from the least significant digit. Each pass packs a digit and the row's position into one
+    integer, and sorts those integers.
     """
     rows = len(keys[0])
     if rows < _PACKED_ROWS_MIN:
@@ -68,12 +77,16 @@ def stable_order(keys: Sequence[npt.NDArray[Any]]) -> IntArray:
 
 
 def _digits(keys: Sequence[npt.NDArray[Any]], bits: int) -> Iterator[IntArray]:
-    """The bits in which the keys vary, ``bits`` at a time, the least important first."""
+    """Yield the keys as radix digits of ``bits`` bits each, the least significant first.
+
+    Each key contributes only as many bits as its range of values needs.
+    """
     digit, used = np.zeros(len(keys[0]), np.int64), 0
     for key in keys[::-1]:
         if key.dtype.kind == "f":
             key = (key + 0.0).view(np.int64)  # the addition turns -0.0 into 0.0
-            key ^= (key >> 63) & (2**63 - 1)  # negative floats descend by their bits
+            # Flip negative floats, whose bit patterns sort in reverse.
+            key ^= (key >> 63) & (2**63 - 1)
         low = int(key.min())
         width = (int(key.max()) - low).bit_length()
         rest = np.subtract(key, low, dtype=np.int64) if width else key

@@ -22,7 +22,7 @@ def lengths(vectors: Array) -> Array:
 
 
 def unit_vectors(vectors: Array) -> Array:
-    """The vectors scaled to length 1, so that the product of two is their cosine."""
+    """Scale the vectors to a Euclidean norm of 1, so that a dot product gives the cosine."""
     with np.errstate(all="ignore"):
         found: Array = vectors / lengths(vectors)[..., np.newaxis]
     return found
@@ -30,7 +30,7 @@ def unit_vectors(vectors: Array) -> Array:
 
 def cosines(a: Array, b: Array) -> Array:
     """The cosine of each pair's angle, from -1 to 1."""
-    # NumPy's sum rounds less than the einsum of ``lengths``.
+    # Do not use ``lengths``: NumPy's ``sum`` has a smaller rounding error than ``einsum``.
     products = np.sqrt((a * a).sum(axis=-1)) * np.sqrt((b * b).sum(axis=-1))
     found: Array = np.clip((a * b).sum(axis=-1) / products, -1, 1)
     return found

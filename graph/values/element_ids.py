@@ -2,8 +2,8 @@
 
 ``4:<database>:90`` is node 90, ``5:<database>:90`` relationship 90. The UUID in the middle names
 the database, so that an id of one database finds nothing in another. While a graph has no UUID
-(``database`` is ""), the number stands alone: ``90``. Older versions wrote all ids so. Programs may
-have kept them, so they are read everywhere.
+(``database`` is ""), the number stands alone: ``90``. Older versions wrote all ids in this short
+form. Programs may have stored such ids, so every database accepts them.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ __all__ = [
 ]
 
 _NODE, _RELATIONSHIP = "4", "5"
-# Digits that always fit 64 bits.
+# Any number with at most this many digits fits in 64 bits.
 _DIGITS_MAX = 18
 
 
@@ -30,7 +30,7 @@ def relationship_element_id(database: str, number: int) -> str:
 
 
 def database_of(element_id: str) -> str:
-    """The UUID in an element id; "" for a number alone."""
+    """The database UUID in an element id; "" for the short form, which is only a number."""
     return element_id[2 : element_id.rfind(":")] if ":" in element_id else ""
 
 

@@ -78,7 +78,8 @@ class NumberVector:
             with np.errstate(over="ignore"):
                 return NumberVector(kind, np.array(numbers, np.float64).astype(dtype).tobytes())
         bounds = np.iinfo(dtype)
-        whole = [int(number) for number in numbers]  # OverflowError, ValueError: not finite
+        # Raises OverflowError or ValueError for a number that is not finite.
+        whole = [int(number) for number in numbers]
         if any(not bounds.min <= number <= bounds.max for number in whole):
             raise ValueError(f"a number is beyond the range of {COORDINATE_TYPES[kind]}")
         return NumberVector(kind, np.array(whole, dtype).tobytes())

@@ -41,18 +41,19 @@ __all__ = [
 _CONTAINERS = frozenset((dict, list, tuple))
 # The number of values that are searched for entities between two deadline checks.
 _SEARCHED_AT_ONCE = 16_384
-# Nesting of lists and maps that values may have: readers of Bolt recurse, and so do we.
+# The maximum nesting depth of lists and maps. Bolt clients process values recursively, as we do.
 NESTING_LEVELS_MAX = 200
-# Elements of one value, nested ones included: `reduce(a = [1], i IN range(1, 60) | [a, a])` is
-# small in memory, since its halves are shared, and endless when written out, compared or hashed.
+# The maximum number of elements in one value, nested ones included. For example, `reduce(a = [1], i
+# IN range(1, 60) | [a, a])` is small in memory, since its halves are shared, but would take for
+# ever to print, compare or hash.
 ELEMENTS_MAX = 10_000_000
-# A few milliseconds of walking.
+# The number of elements visited between two deadline checks, which takes a few milliseconds.
 _CHECK_ELEMENTS = 20_000
 _FETCHED_ROWS = 4_096
 
 
 class Work:
-    """Elements visited and levels entered on the way through one value."""
+    """Counts elements and nesting depth while one value is traversed, to enforce their limits."""
 
     __slots__ = ("check", "due", "elements", "level")
 
@@ -190,7 +191,7 @@ def plain_texts(vector: Vector) -> list[str] | None:
 
 
 def objects(values: Sequence[Any], kind: Kind = Kind.OBJECT) -> Vector:
-    """An OBJECT (or STRING) vector; lists are elements like any other."""
+    """Build an OBJECT (or STRING) vector. A list becomes one element, not a further dimension."""
     return Vector(kind, np.fromiter(values, dtype=object, count=len(values)))
 
 
@@ -202,8 +203,10 @@ _DTYPES: dict[type, tuple[Kind, Any]] = {
 
 
 def tighten(values: Sequence[Any]) -> Vector:
-    """The tightest vector for Cypher values: as ``Vector.from_values``, and ids where all values
-    are references of one kind (or null).
+    """Build a vector of the most specific kind that can hold these Cypher values.
+
+    Like ``Vector.from_values``, except that references to only nodes, or only relationships, become
+    a vector of ids. Nulls may be among them.
 
     Raises:
         CypherArgumentError: an integer does not fit 64 bits.
@@ -235,14 +238,17 @@ def tighten(values: Sequence[Any]) -> Vector:
 
 
 def tightened(vector: Vector) -> Vector:
-    """A vector in its tightest kind. A part of a column of mixed values may be of one type."""
+    """Convert an OBJECT vector to a more specific kind, if all its values have one type.
+
+    That is possible for a subset of the rows of a mixed column.
+    """
     if type(vector) is Vector and vector.kind is Kind.OBJECT:
         return tighten(vector.data.tolist())
     return vector
 
 
 def concat_values(vectors: Sequence[Vector]) -> Vector:
-    """Vectors end to end, of whatever kinds: ids are wrapped where kinds are mixed."""
+    """Concatenate vectors of any kinds. If the kinds differ, entity ids become references."""
     if not vectors:
         return Vector.nulls(Kind.OBJECT, 0)
     if len({(type(vector), vector.kind) for vector in vectors}) == 1:
@@ -349,7 +355,7 @@ def has_references(values: Sequence[Any], check: Callable[[], None] | None = Non
 
 
 def _collect(value: Any, nodes: set[int], relationships: set[int], work: Work) -> bool:
-    """Gather the ids a value refers to; whether there are any."""
+    """Add the ids of the entities in a value to the two sets. Returns whether there were any."""
     cls = type(value)
     if cls is NodeRef:
         nodes.add(value.id)

@@ -24,7 +24,8 @@ __all__ = ["JavaPattern", "compile_pattern", "invalid_pattern"]
 SECONDS_MAX = 2.0
 # A match that needs at most this many steps runs without a timer: a few milliseconds at worst.
 UNTIMED_STEPS_MAX = 500_000
-# A text up to this length is first tried for this long without releasing the interpreter lock.
+# A text of at most LOCKED_CHARS_MAX characters is first matched without releasing the interpreter
+# lock, with a timeout of LOCKED_SECONDS_MAX.
 LOCKED_CHARS_MAX, LOCKED_SECONDS_MAX = 10_000, 0.002
 # The maximum number of characters of a pattern that an error message shows.
 SHOWN_CHARS_MAX = 200
@@ -55,7 +56,8 @@ class JavaPattern:
         """
         fullmatch = self._compiled.fullmatch
         if len(text) <= self._untimed_chars_max:
-            return fullmatch(text, None, None, False) is not None  # not concurrent
+            # False keeps the interpreter lock.
+            return fullmatch(text, None, None, False) is not None
         deadline_check()
         if len(text) <= LOCKED_CHARS_MAX:
             try:

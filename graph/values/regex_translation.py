@@ -5,9 +5,9 @@ unless ``(?U)`` is set, and so is case without ``(?u)``; ``.`` excludes all line
 quotes; ``\k<name>`` refers back; and ``--``, ``||`` and ``~~`` in a class are plain characters.
 
 The translation also guards against two things that the package does with the interpreter lock held
-and without looking at its time limit. It unrolls the least count of each repeat, so the size of the
-unrolled pattern is limited. And it builds search tables for a run of literal characters in cubic
-time (3 s for 2,000 equal ones), so long runs are broken up.
+and without looking at its time limit. It unrolls the minimum count of each repeat, so the size of
+the unrolled pattern is limited. And it builds search tables for a run of literal characters in
+cubic time (3 s for 2,000 equal ones), so long runs are broken up.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ _ASCII_CLASSES = {
     "S": r"[^ \t\n\x0B\f\r]",
 }
 _NO_LINE_END = r"[^\n\r\x85\u2028\u2029]"
-# The package applies these flags; the translation applies Java's others.
+# Java's inline flags: those that the ``regex`` package applies, and those that we apply ourselves.
 _PASSED_FLAGS, _OTHER_FLAGS = "ims", "duUx"
 
 
@@ -59,12 +59,15 @@ class Translation:
 
     text: str
     flags: int
-    has_stray_brace: bool  # a "{" begins no repeat: Java refuses that, and here it is a character
-    steps: float  # for one way through the pattern, times the number of its alternatives
-    repeats: int  # the variable-length repeats of one atom; each may end anywhere in the text
+    # Whether a "{" starts no quantifier. Java rejects that, and we read it as a literal.
+    has_stray_brace: bool
+    steps: float  # the cost of one path through the pattern, times the number of such paths
+    # The number of variable-length quantifiers on single atoms, such as a*. Each may end anywhere
+    # in the text.
+    repeats: int
 
     def text_chars_within(self, steps_max: int) -> float:
-        """The length of text up to which a match takes at most ``steps_max``; -1 for none."""
+        """The longest text that surely matches or fails within ``steps_max`` steps; -1 for none."""
         if self.steps > steps_max:
             return -1
         return (steps_max / self.steps) ** (1 / self.repeats) - 1 if self.repeats else inf
@@ -75,7 +78,7 @@ class _RegexGroup:
     """A group whose end has not been read yet, or the whole pattern."""
 
     flags: frozenset[str]
-    start: int  # in the pieces of the output
+    start: int  # the index in ``_Translator.pieces`` at which the group begins
     size_before: int
     alternatives: int = 1
 
@@ -93,8 +96,8 @@ class _Translator:
         self.at = 0
         self.pieces: list[str] = []
         self.groups = [_RegexGroup(frozenset(), 0, 0)]
-        # For a following quantifier: the index of its operand's first piece, and the size before
-        # it.
+        # The operand of a quantifier that may follow: the index of its first piece in ``pieces``,
+        # and the value of ``size`` before the operand.
         self.operand = 0, 0
         self.previous = ""  # the kind of the last token: "atom", "group", "repeat" or ""
         self.atoms = self.size = self.repeats = 0
@@ -250,7 +253,7 @@ class _Translator:
         if kind == "hex":
             return str(regex.escape(chr(int(token["hex"], 16))))
         if kind == "name" or (kind == "escaped" and escaped[0] in "123456789gXR"):
-            self.ways = inf  # it matches many characters in one step
+            self.ways = inf  # the cost is unbounded, since this escape may match many characters
         if kind == "name":
             return f"(?P={token['name']})"
         self.is_unicode |= token[0][1] in "pP"

@@ -350,14 +350,19 @@ def _srid(point: Any) -> int:
 
 
 def _duration_key(value: Duration) -> tuple[int, int, int]:
-    """Average length in nanoseconds first (a month is 1/12 of 365.2425 days), parts next."""
+    """A duration's sort key: its length in nanoseconds, then its months, then its days.
+
+    For the length, a month counts as 1/12 of 365.2425 days.
+    """
     seconds = value.months * 2_629_746 + value.days * 86_400 + value.seconds
     return seconds * 1_000_000_000 + value.nanoseconds, value.months, value.days
 
 
 def _temporal_key(rank: int, value: Any) -> Any:
-    """A key by which the values of one temporal type are equal and ordered: the moment first,
-    then the offset from west to east, then the zone's name."""
+    """A key for comparing and sorting values of one temporal type.
+
+    The instant comes first, then the offset from west to east, then the zone's name.
+    """
     if rank == DATE:
         return value.to_ordinal()
     if rank == LOCAL_TIME:
@@ -371,7 +376,7 @@ def _temporal_key(rank: int, value: Any) -> Any:
 
 
 def instant(rank: int, value: Any) -> int:
-    """The moment alone, by which the values of one temporal type compare whatever their offsets."""
+    """A temporal value's position in time as an integer, without offset or zone as a tie-break."""
     key = _temporal_key(rank, value)
     moment: int = key[0] if isinstance(key, tuple) else key
     return moment

@@ -1,7 +1,7 @@
 """How large a value is: in memory, and when it is written out.
 
 The two differ because lists and maps share their parts. ``tail(list)`` takes only a pointer for
-each element, and ``[x IN list | list]`` has the square of its length to compare, hash or print.
+each element, and ``[x IN list | list]`` takes quadratic time to compare, hash or print.
 """
 
 from __future__ import annotations
@@ -28,12 +28,13 @@ def _references(sample: list[Any]) -> list[int]:
 
 
 _PROBE = [object()]
-# The references to a sampled member that only its container holds.
+# The reference count that ``_references`` reports for a member which only its container holds. A
+# higher count means that the member is shared.
 (_UNSHARED,) = _references(_PROBE[:])
 
 
 def own_bytes(value: Any, levels: int = _SAMPLED_LEVELS) -> int:
-    """Estimate the memory of a value and of the parts that nothing else holds, by a sample."""
+    """Estimate a value's memory by sampling. Members that are shared do not count."""
     size = getsizeof(value)
     if type(value) is list:
         sample = value[:: len(value) // _SAMPLED_MEMBERS or 1]
@@ -41,7 +42,7 @@ def own_bytes(value: Any, levels: int = _SAMPLED_LEVELS) -> int:
         sample = value[:: len(value) // _SAMPLED_MEMBERS or 1].tolist()
     elif type(value) is dict:
         sample = list(islice(value.values(), 2 * _SAMPLED_MEMBERS))
-    elif type(value) in (Node, Relationship):  # a virtual one
+    elif type(value) in (Node, Relationship):  # a virtual entity, which is not stored
         return size + own_bytes(value.properties, levels) + getsizeof(getattr(value, "labels", ()))
     elif type(value) is NumberVector:
         return size + 8 * len(value)

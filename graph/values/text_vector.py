@@ -33,7 +33,7 @@ _PLACES_PER_ROW = 8
 
 
 class Dictionary:
-    """Strings by code. It may grow, but a code never gets another string."""
+    """Maps integer codes to strings. It may grow, but a code's string never changes."""
 
     __slots__ = ()
 
@@ -52,7 +52,7 @@ class Dictionary:
 
 
 class TextList(Dictionary):
-    """A dictionary of strings that a statement has computed. They may repeat."""
+    """A dictionary of strings that a statement has computed. A string may have several codes."""
 
     __slots__ = ("_texts",)
 
@@ -67,7 +67,7 @@ class TextList(Dictionary):
         return self._texts.take(codes)
 
     def add(self, texts: Vector) -> TextVector:
-        """Append the values of a STRING vector, and return it with their codes."""
+        """Append the values of a STRING vector, and return them as a dictionary-encoded vector."""
         codes = np.arange(len(self._texts), len(self._texts) + len(texts))
         codes[texts.null_mask()] = 0
         self._texts = np.concatenate((self._texts, texts.data))
@@ -75,7 +75,7 @@ class TextList(Dictionary):
 
 
 class TextVector(Vector):
-    """The strings that have the ``codes`` in a ``dictionary``."""
+    """A dictionary-encoded column: row i is the string with ``codes[i]`` in ``dictionary``."""
 
     __slots__ = ("_objects", "codes", "dictionary")
 

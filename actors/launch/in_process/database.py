@@ -46,17 +46,19 @@ FIRST_WRITES_SECONDS_MAX = 5.0
 OPEN_SECONDS_MAX = 3600.0
 LAST_SNAPSHOT_SECONDS_MAX = 20.0
 CLOSE_SECONDS_MAX = 120.0
-# A killed process loses its two locks one after the other.
+# How long to retry the data directory's lock after its owner was killed. The system releases that
+# process's lock on ``rayft.shared`` and its lock on the directory one after the other.
 KILLED_SECONDS_MAX = 2.0
 _DAMAGED = "The directory is damaged. Keep it for inspection, and restore a backup into a new one."
 
 
-# Held while a lock's descriptor is taken or given up, and by a fork, whose child must close it.
+# Held while a lock file is opened or closed, and during a fork. So a forked child knows exactly
+# which lock descriptors it must close.
 LOCKING = threading.Lock()
 
 
 class OpenMode(Enum):
-    """How a directory is opened, with the words for that."""
+    """How a directory is opened. Each value describes the mode in error messages."""
 
     ALONE = "without shared=True and read_only=True"
     SHARED = "shared=True"
@@ -94,15 +96,15 @@ class InProcessDatabase:
         self.direct_reads: DirectReads | None = None
         self.is_open = False
         self.is_released = False  # the database was closed because none of its handles was in use
-        self._directory: DataDirectory | None = None  # while it is locked
-        self._sharing: DirectorySharing | None = None  # likewise
+        self._directory: DataDirectory | None = None  # set while the directory is locked
+        self._sharing: DirectorySharing | None = None  # set while we serve other processes
         self._started = threading.Event()  # set once opening has succeeded or failed
         self._server_ended = threading.Event()
         self._users: WeakSet[DatabaseHolder] = WeakSet()
         self._users_lock = threading.Lock()
 
     def add_user(self, user: DatabaseHolder) -> bool:
-        """Stay open while ``user`` lives. Returns False if it is too late for that."""
+        """Keep the database open while ``user`` lives. Returns False if it is already closing."""
         with self._users_lock:
             self._users.add(user)
             return not self.closing.is_set()
@@ -116,7 +118,7 @@ class InProcessDatabase:
             return self.closing.is_set()
 
     def remove_user(self, user: DatabaseHolder) -> None:
-        """Forget a user, and close the database unless another one is in use."""
+        """Unregister a handle's pool, and close the database unless another handle is in use."""
         with self._users_lock:
             self._users.discard(user)
         if self.release_if_unused():
@@ -258,7 +260,7 @@ class InProcessDatabase:
             time.sleep(READY_POLL_SECONDS_MAX)
 
     def _share(self) -> None:
-        """Let other processes in, by a new socket if the last one was removed."""
+        """In shared mode, listen for other processes. Recreates the socket if it was deleted."""
         if self._sharing is not None and not self._sharing.has_socket:
             with LOCKING:
                 self.gateway.share(self._sharing.listen())
@@ -281,7 +283,8 @@ class InProcessDatabase:
     def _run(self) -> None:
         assembly = self.server.assembly
         while not self.closing.wait(SWEEP_SECONDS):
-            if not self.is_in_place():  # later writes would be acknowledged, and never found
+            if not self.is_in_place():
+                # Further writes would be acknowledged, and be missing at the next open.
                 self._fail(RayftError("its directory was removed or moved"))
                 break
             if self.gateway.port or not self._begin_closing_if_unused():
@@ -304,7 +307,7 @@ class InProcessDatabase:
 
 
 def _in_use(root: Path, own: Path, access: OpenMode) -> DirectoryRefused:
-    """The error for a directory that another process has locked, with what would work."""
+    """Build the error for a directory that another process has locked, including the remedy."""
     holder = lock_holder(own).strip(" .") or "Another process has it open"
     if access is not OpenMode.READ_ONLY and has_readers(own):
         text = "Other processes have it open with read_only=True, which keeps writers out. End them"
@@ -336,7 +339,8 @@ def _check_root(root: Path, own: Path, *, read_only: bool) -> None:
     servers = [folder.parent for folder in root.glob("server_*/raft")]
     if DataDirectory.began_alone(own) or not servers:
         return
-    # Releases before 0.4.0 left no mark. Their server was alone if it has never met another one.
+    # Releases before 0.4.0 did not mark a directory as that of a single server. For them, a server
+    # that has never met a peer counts as single.
     identity = DataDirectory.inspect(own, SERVER_ID) if read_only and servers == [own] else None
     if identity is None or identity.peers or not identity.directory or identity.witness:
         raise belongs_to_cluster(root)

@@ -1,8 +1,9 @@
 """Runs a small read in the thread that asks for it, without Bolt and without the server's threads.
 
-Such a read needs the newest committed root, which no longer changes, and a generated function that
-earlier runs have left in the engine. Whatever else happens, the read is declined with nothing done,
-and takes the usual way. So errors, warnings and slow statements have only that way.
+A direct read needs the newest committed version of the graph, which is immutable, and the generated
+code that earlier runs of the query have cached in the engine. In every other case, the read is
+declined without side effects and goes over Bolt as usual. So errors, warnings and slow statements
+are handled only on the usual path.
 
 Ctrl-C may stop the caller wherever Python could also switch to another thread. So a direct read
 does only what threads may do side by side without a lock: it parses and plans nothing, runs no
@@ -31,22 +32,25 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["DIALECT", "DirectReads", "DirectResult"]
 
-DIALECT = DIALECTS[-1]  # the handle's: the newest
-_CLUSTER = Request()  # has the rights of the cluster itself
+DIALECT = DIALECTS[-1]  # the newest Bolt dialect, which the handle uses
+_CLUSTER = Request()  # a request without a user, which has the cluster's own privileges
 
 
 class DirectResult(NamedTuple):
     """The whole result of a read."""
 
     fields: tuple[str, ...]
-    records: bytes  # as Bolt's messages, so that values are the same on both ways
+    records: bytes  # encoded as Bolt messages, so that the values equal those of a read over Bolt
     database: str
     log_index: int  # the log index of the state that was read
     seconds: float
 
 
 class DirectReads:
-    """Reads with the rights of the cluster itself, which an opened handle has. Thread-safe."""
+    """Runs small reads in the calling thread. Thread-safe.
+
+    The reads have the privileges of the cluster itself, like every handle of ``rayft.open``.
+    """
 
     def __init__(self, assembly: Assembly, own_log: OwnLog) -> None:
         self._executor = assembly.executor
@@ -58,7 +62,8 @@ class DirectReads:
     ) -> DirectResult | None:
         """Run a read within ``ms`` (0: the server's limit). Returns None if it is declined.
 
-        ``parameters`` encodes them, and ``name`` is None for the home database.
+        ``parameters()`` returns the encoded query parameters. ``name`` is the database, or None for
+        the home database.
         """
         try:
             database = self._executor.databases.named(name or DEFAULT_DATABASE)

@@ -1,8 +1,8 @@
-"""The gateway of an opened database: the usual sessions, whose server is a call away.
+"""The gateway of ``rayft.open``: ordinary Bolt sessions that reach the server by function calls.
 
-A handle talks Bolt over a socket pair, which has no name that another process could connect to.
-So no request runs in the program's threads, where Ctrl-C could stop it half-way. The handles of
-other processes, its guests, come by the socket of ``sharing.py``.
+A handle talks Bolt over a socket pair, which has no name that another process could connect to. So
+no request runs in the program's threads, where Ctrl-C could stop it half-way. Handles in other
+processes are called guests, and connect to the Unix socket of ``sharing.py``.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class InProcessGateway:
     """
 
     def __init__(self, queries: QuerySettings) -> None:
-        self.port = 0  # at which it serves Bolt and HTTP; 0 if it does not
+        self.port = 0  # the TCP port for Bolt and HTTP; 0 while none is open
         self._key = secrets.randbits(63) | 1
         self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
         self._loop.set_exception_handler(_log_failure)
@@ -82,11 +82,12 @@ class InProcessGateway:
         )
         self._listener = Listener(DEFAULT_BOLT, self._admission, self._frontend.greet)
         self._thread = new_thread("gateway", self._loop.run_forever)
-        self._lock = threading.Lock()  # nothing is handed to a loop that is being closed
+        # Keeps work from being submitted to an event loop that is closing.
+        self._lock = threading.Lock()
         self._stopped = False
         self._opening_port = asyncio.Lock()
         self._handle_sockets: WeakSet[socket.socket] = WeakSet()
-        self._shared: socket.socket | None = None  # at which guests arrive
+        self._shared: socket.socket | None = None  # listens for handles of other processes
         self._guest_sockets: WeakSet[socket.socket] = WeakSet()
         self._guests: WeakSet[BoltProtocol] = WeakSet()
         self._arriving: set[asyncio.Task[None]] = set()
@@ -107,7 +108,8 @@ class InProcessGateway:
     def stop(self, *, drain: bool = False) -> None:
         """End all connections with their transactions, and then the thread.
 
-        With ``drain``, guests first get some seconds to finish their transactions and results.
+        With ``drain``, the handles of other processes first get a few seconds to finish their
+        transactions and read their results.
         """
         if drain and self._shared is not None:
             draining = self._start(self._drain())
@@ -119,7 +121,7 @@ class InProcessGateway:
             self._start(self._end_clients())
             self._thread.join()
             self._server.assembly.executor.transactions.close_clients(self._key)
-            del self._server  # closed handles keep the gateway
+            del self._server  # free the server, since closed handles still refer to this gateway
         for one in self._handle_sockets:  # a forked child may keep the gateway's end open
             with suppress(OSError):
                 one.shutdown(socket.SHUT_RDWR)
@@ -146,7 +148,7 @@ class InProcessGateway:
         listening.result(CALL_SECONDS_MAX)
 
     def share(self, listening: socket.socket) -> None:
-        """Take guests at a listening Unix socket, in place of the last one."""
+        """Accept handles of other processes on a Unix socket, which replaces the previous one."""
         listening.setblocking(False)
         last, self._shared = self._shared, listening
         self._call_soon(self._close_shared, last)
@@ -156,7 +158,7 @@ class InProcessGateway:
         """In a forked child, close the copies of sockets, so that they end with the parent."""
         for one in (*self._listener.sockets, *self._guest_sockets, self._shared):
             if one is not None and one.fileno() >= 0:
-                with suppress(OSError):  # the event loop has closed it
+                with suppress(OSError):  # the event loop may have closed the descriptor already
                     os.close(one.detach())
 
     # ----------------------------------------------------------- assembly.ServerLinks
@@ -168,7 +170,7 @@ class InProcessGateway:
         return ()
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
-        # The gateway changes replies, and the server may keep them.
+        # Pass copies, because the gateway modifies replies and the server may keep the originals.
         self._call_soon(self._router.on_replies, [*map(copy, replies)])
 
     def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
@@ -177,7 +179,8 @@ class InProcessGateway:
     def _start(self, work: Coroutine[Any, Any, None]) -> Future[None]:
         """Run a coroutine in the event loop, without the caller's context variables.
 
-        A socket's transport would keep those, and they may lead to the handle at its other end.
+        A socket's transport would keep the context variables alive. They may refer to the handle at
+        the socket's other end, which would then never be freed.
         """
         return Context().run(asyncio.run_coroutine_threadsafe, work, self._loop)
 
@@ -219,7 +222,10 @@ class InProcessGateway:
             listening.close()
 
     async def _drain(self) -> None:
-        """Close each guest's connection as soon as it is idle. The guest then finds a successor."""
+        """Close each connection from another process as soon as it is idle.
+
+        That process then reconnects to whichever process serves the directory next.
+        """
         self._close_shared(self._shared)
         deadline = self._loop.time() + limits.DRAIN_SECONDS_MAX
         while self._loop.time() < deadline:

@@ -26,7 +26,8 @@ __all__ = ["READING_REQUESTS", "has_readers", "open_read_only"]
 
 _LOCK = "lock"
 
-# The requests that a read-only server takes. It refuses the writes of transactions one by one.
+# The request types that a read-only server accepts. Within a transaction, each statement that
+# writes is refused separately.
 READING_REQUESTS: Final = frozenset(
     {
         requests.Begin,
@@ -66,12 +67,12 @@ def open_read_only(path: Path, server_id: int) -> DataDirectory:
 
     Raises ``DirectoryRefused``. If a writer has the directory, its cause is a ``BlockingIOError``.
     """
-    _identity(path, server_id)  # for its errors; it may change until the directory is locked
+    _identity(path, server_id)  # only to fail early; the identity is read again under the lock
     with ExitStack() as cleanup:
         try:
             root = OpenDirectory(path)
             cleanup.callback(root.close)
-            # A copy of a directory may lack the file of the lock.
+            # A copied directory may lack the lock file. Then lock the directory itself.
             lock = root.descriptor(_LOCK if root.exists(_LOCK) else "", os.O_RDONLY)
             cleanup.callback(os.close, lock)
             fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -105,6 +106,7 @@ def has_readers(path: Path) -> bool:
 
 class _ReadOnlyDirectory(DataDirectory):
     def is_in_place(self) -> bool:
-        if (self.path / _LOCK).exists():  # if it is new, a writer has come
+        if (self.path / _LOCK).exists():
+            # A lock file that we did not lock means that a writer has opened the directory.
             return super().is_in_place()
         return self.path.exists() and os.path.samestat(os.fstat(self._lock), self.path.stat())

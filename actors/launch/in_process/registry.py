@@ -1,8 +1,8 @@
 """The databases that this process has opened, and who uses each of them.
 
 A directory is open once, however many handles use it. It is closed with its last handle, or when
-the program exits. A handle that is only dropped counts as closed, unless the database serves a
-port, where others may use it.
+the program exits. A handle that is garbage-collected without ``close`` counts as closed, unless the
+database serves a port, where others may use it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The server of an opened database: an ``Assembly`` with threads that end, and with no peers.
 
-``server/server_process.py`` is its counterpart in a process of the database's own. That one tunes
-the interpreter and ends the process at a failure; this one does neither.
+``server/server_process.py`` is the counterpart for a dedicated server process. That module tunes
+the interpreter and exits on a failure. This module does neither.
 """
 
 from __future__ import annotations
@@ -41,7 +41,8 @@ from rayft.graph.transaction import ACCESS_MODE
 __all__ = ["SERVER_ID", "InProcessServer", "belongs_to_cluster"]
 
 SERVER_ID = 1
-# Nobody listens there. It is the address that the command gives to its first server.
+# The server's nominal address, at which nothing listens. The ``rayft`` command gives the same
+# address to its first server.
 ADDRESS = "127.0.0.1:7001"
 # There is no follower to send heartbeats to; the ticks only drive the core's time-outs.
 HEARTBEAT_INTERVAL_MS = 500
@@ -68,7 +69,7 @@ def belongs_to_cluster(root: os.PathLike[str]) -> DirectoryRefused:
 class InProcessServer:
     """One running server. What it has started is stopped when ``cleanup`` closes.
 
-    ``fail`` is told of an error after which the server must not go on, and sets ``ended``.
+    ``fail`` is called with any error that is fatal for the server, and must set ``ended``.
 
     Raises:
         DirectoryRefused, CorruptionError, DiskFailure: the directory cannot be used.
@@ -125,7 +126,7 @@ class InProcessServer:
 
     @property
     def is_ready(self) -> bool:
-        """Whether the server leads, has applied its log, and has recorded its cluster there."""
+        """Whether the server leads, has applied its log, and has logged the cluster's identity."""
         core, replica = self.assembly.core, self.assembly.replica
         return bool(
             replica.leading_term
@@ -145,9 +146,13 @@ class InProcessServer:
         self.assembly.dispatcher.submit(gateway, batch)
 
     def _only_reads(self, gateway: int, request: requests.Request) -> bool:
-        """Keep a request from writing, or else refuse it."""
+        """Return whether a read-only server accepts a request; if not, send an error reply.
+
+        A ``Begin`` is accepted, but is changed so that its transaction cannot write to the graph.
+        """
         if isinstance(request, requests.Begin):
-            request.catalog_only = not request.read_only  # projections are in memory anyway
+            # Graph projections stay allowed, since they exist only in memory.
+            request.catalog_only = not request.read_only
             request.idempotency_key = b""  # keys would grow the log, which is never compacted here
         elif type(request) not in READING_REQUESTS:
             code, message = ACCESS_MODE.encode(), _NO_CHANGES.encode()
@@ -179,7 +184,9 @@ class InProcessServer:
         return ["server"] * self._loop.is_running() + list(self._tasks.values())
 
     def _spawn(self, name: str, task: Callable[[], None]) -> None:
-        token = object()  # a function that refers to itself would keep a checkpoint's old graph
+        # The key in ``_tasks``. Using ``run`` as the key would make a reference cycle, which would
+        # keep a checkpoint's old graph alive.
+        token = object()
 
         def run() -> None:
             try:

@@ -36,7 +36,7 @@ __all__ = [
     "was_shared",
 ]
 
-_FILE = "rayft.shared"  # this file is overwritten, so no user's file may have its name
+_FILE = "rayft.shared"  # this file gets overwritten, so its name must not clash with a user's file
 _FOLDER_PREFIX = "rayft-shared-"
 _SOCKET = "socket"
 BACKLOG = 1_024
@@ -58,12 +58,12 @@ class Announcement(msgspec.Struct, frozen=True):
 
 
 def announcement(root: Path) -> Announcement | None:
-    """What the last server of a directory has announced. It may have been killed since."""
+    """Read the announcement of the process that last served a directory, which may be dead now."""
     try:
         with (root / _FILE).open("rb") as file:
             found = msgspec.json.decode(file.read(), type=Announcement)
             return found if found.inode == os.fstat(file.fileno()).st_ino else None
-    except (OSError, msgspec.DecodeError):  # such as while it is being written
+    except (OSError, msgspec.DecodeError):  # the file may be missing or half written
         return None
 
 
@@ -134,7 +134,7 @@ class DirectorySharing:
         return listening
 
     def announce(self, settings: dict[str, Any]) -> None:
-        """Tell the others who has the directory, and of the socket if there is one."""
+        """Write our process id, settings and socket path (if any) to ``rayft.shared``."""
         said = Announcement(os.fstat(self._file).st_ino, os.getpid(), self._path, settings)
         os.ftruncate(self._file, 0)
         os.pwrite(self._file, msgspec.json.encode(said), 0)
@@ -142,7 +142,7 @@ class DirectorySharing:
     def release(self) -> None:
         """Let the next process serve, even if a forked child still has the descriptor."""
         _remove_socket(self._path)
-        with suppress(OSError):  # the disk has failed
+        with suppress(OSError):  # unlock even if the disk has failed
             os.ftruncate(self._file, 0)
         fcntl.flock(self._file, fcntl.LOCK_UN)
         self.close()
@@ -152,7 +152,7 @@ class DirectorySharing:
 
 
 def _check_owner(root: Path) -> None:
-    """Keep root from serving another user's directory, who could not open root's new files."""
+    """Refuse to run as root on another user's directory, since that user needs the new files."""
     owners = {folder.stat().st_uid for folder in root.glob("server_*")} - {0}
     if owners and os.geteuid() == 0 and _owner_of_new_files(root) not in owners:
         owner = min(owners)
@@ -163,7 +163,7 @@ def _check_owner(root: Path) -> None:
 
 
 def _owner_of_new_files(root: Path) -> int:
-    """Some file systems, such as NFS, do not give root's files to root."""
+    """The id of the user who would own a new file. On NFS, root's files may not belong to root."""
     with tempfile.TemporaryFile(dir=root) as probe:
         return os.fstat(probe.fileno()).st_uid
 

@@ -1,7 +1,7 @@
-"""What a worker finds when Ray imports the class of a server or a gateway by its released name.
+"""Lets a Ray worker import server and gateway classes by their module names in old releases.
 
-Users' functions may import modules from the directory in which the command was started. It comes
-last, so that no file there takes the place of a module that the server needs.
+Users' functions may import modules from the directory in which the command was started. That
+directory comes last in ``sys.path``, so that no file in it shadows a module that the server needs.
 """
 
 import os

@@ -22,7 +22,10 @@ VECTORS_MAX = 48
 
 
 class NestedVector(Vector):
-    """Values that contain others. ``present`` is false for nulls, and may be None without any."""
+    """A column of lists, maps or paths.
+
+    The mask ``present`` is false in null rows. It may be None if no row is null.
+    """
 
     __slots__ = ("_objects", "present")
 
@@ -48,7 +51,7 @@ class NestedVector(Vector):
         raise NotImplementedError
 
     def _made(self) -> ObjectArray:
-        """The object of each row. No row is null."""
+        """Build the Python object of each row. Called only if no row is null."""
         raise NotImplementedError
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -62,14 +65,18 @@ class NestedVector(Vector):
 
 
 def present_in(vectors: Sequence[NestedVector]) -> BoolArray | None:
-    """``present`` of some vectors end to end."""
+    """Concatenate the ``present`` masks of the vectors; None if none of them has a mask."""
     if all(vector.present is None for vector in vectors):
         return None
     return ~np.concatenate([vector.null_mask() for vector in vectors])
 
 
 def shallow(children: Sequence[Vector]) -> tuple[Sequence[Vector], int]:
-    """Return a new nested vector's children (as objects if too deep) and its ``vector_count``."""
+    """Return the children for a new nested vector, and that vector's ``vector_count``.
+
+    If the children consist of more than ``VECTORS_MAX`` vectors in all, the nested ones are
+    converted to plain vectors of Python objects.
+    """
     count = sum([v.vector_count if isinstance(v, NestedVector) else 1 for v in children])
     if count <= VECTORS_MAX:
         return children, count + 1

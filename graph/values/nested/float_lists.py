@@ -79,7 +79,7 @@ def _as_slice(rows: Any) -> Any:
 
 
 def float_lists(values: Sequence[Any]) -> FloatLists | None:
-    """Nulls and equally long Python lists of floats as a matrix; None for any other values.
+    """Convert equally long lists of floats, and nulls, to a matrix; None for any other values.
 
     Rows that share one list give None, too, since a matrix would multiply their memory.
     """
@@ -99,7 +99,7 @@ def float_lists(values: Sequence[Any]) -> FloatLists | None:
 
 
 def packed_lists(vector: Vector) -> FloatLists | None:
-    """Like ``float_lists``, for a column whose lists are still arrays."""
+    """Like ``float_lists``, for a column whose lists are still the store's ``array`` objects."""
     if isinstance(vector, FloatLists):
         return vector
     if type(vector) is not ListVector or not isinstance(vector.table, ObjectLists):

@@ -1,7 +1,7 @@
 """Lists of ids whose table is built on the first access to an element.
 
-Trails share their older steps, and most rows that have one are dropped by a filter or asked only
-for its length.
+These lists hold the nodes or relationships of paths. A traversal stores paths with shared prefixes,
+and most of them are filtered out or only asked for their length, so they never need a full list.
 """
 
 from __future__ import annotations
@@ -22,12 +22,16 @@ from rayft.graph.values.vector import IntArray, Kind, ObjectArray, Vector
 
 __all__ = ["LazyLists"]
 
-# Gives a matrix of ids, with a row for each of the lists with some numbers.
+# Builds lists on demand. Given list numbers, it returns a matrix of ids with one row per list.
 Maker = Callable[[IntArray], IntArray]
 
 
 class LazyLists(ListVector):
-    """Lists of nodes or relationships. A row has a maker, its list's place there, and its size."""
+    """Lists of nodes or relationships that are built on demand.
+
+    Each row holds the function that builds its list (``makers``), the list's number for that
+    function (``places``), and the list's length (``sizes``).
+    """
 
     __slots__ = ("_entity", "_makers", "_opened", "_places")
 
@@ -64,7 +68,7 @@ class LazyLists(ListVector):
         return 2
 
     def _open(self) -> ListVector:
-        """Call each maker once, in whatever order a sort has left the rows."""
+        """Build all lists. Each maker is called once, even if a sort has scattered its rows."""
         if self._opened is None:
             makers, owners = distinct_objects(self._makers)
             order, ends = owners.argsort(kind="stable"), np.bincount(owners).cumsum().tolist()
@@ -72,7 +76,7 @@ class LazyLists(ListVector):
             for maker, (start, stop) in zip(makers.tolist(), pairwise([0, *ends]), strict=True):
                 rows = order[start:stop]
                 places = self._places.take(rows)
-                # An expansion repeats a row, and the copies share its list.
+                # Build each list once, although expanding a pattern may have repeated its row.
                 places, shared = distinct_codes(places) if len(rows) > 1 else (places, 0)
                 numbers[rows] = count + shared
                 ids.append(maker(places).ravel())

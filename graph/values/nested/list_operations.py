@@ -1,7 +1,7 @@
-"""Operations that make a column of lists: of any values, by groups, by slicing and by joining.
+"""Operations that build a column of lists: conversion, grouping, slicing and concatenation.
 
-The operations that may return None copy elements, and do so only up to ``COPIED_ELEMENTS_MAX``.
-Their caller then goes row by row, where each list is counted and the deadline is checked.
+Operations that copy elements return None if there are more than ``COPIED_ELEMENTS_MAX``. The caller
+then falls back to row-by-row evaluation, which accounts for each list and checks the deadline.
 """
 
 from __future__ import annotations
@@ -35,12 +35,12 @@ __all__ = [
 
 # The maximum number of list elements to copy at once. That takes 2 MiB and a few milliseconds.
 COPIED_ELEMENTS_MAX = 1 << 18
-# Below this number of elements, converting is faster than finding the rows that share them.
+# Below this number of elements, converting all lists is faster than first finding the shared ones.
 _FEW_ELEMENTS = 256
 
 
 def typed_lists(vector: Vector) -> ListVector | None:
-    """A vector of lists that are not objects yet, as a ``ListVector``; None for any other."""
+    """Return a ``ListVector`` or ``TupleVector`` as a ``ListVector``; None for any other vector."""
     if not isinstance(vector, TupleVector):
         return vector if isinstance(vector, ListVector) else None
     length, width = len(vector), len(vector.fields)
@@ -50,7 +50,7 @@ def typed_lists(vector: Vector) -> ListVector | None:
 
 
 def singletons(vector: Vector) -> ListVector:
-    """A list of each value alone, and null for null."""
+    """Wrap each value in a one-element list. A null stays null."""
     return ListVector.of_elements(np.ones(len(vector), np.int64), vector, ~vector.null_mask())
 
 
@@ -72,7 +72,10 @@ def as_lists(vector: Vector) -> ListVector:
 
 
 def flattened(lists: ListVector) -> ListVector:
-    """Convert the elements of lists of objects once, so that the rows that share them need not."""
+    """Convert a table of Python lists to one vector of elements, unless there are too many.
+
+    A list that many rows share is then converted once, instead of once for each row.
+    """
     sizes = lists.table.sizes
     if isinstance(lists.table, FlatLists) or sizes.sum() > COPIED_ELEMENTS_MAX:
         return lists
@@ -85,7 +88,10 @@ def flattened(lists: ListVector) -> ListVector:
 def lists_by_group(
     pieces: Sequence[tuple[IntArray, Vector]], count: int, check: Callable[[], None] | None = None
 ) -> Vector:
-    """A list for each of ``count`` groups. A piece has the group of each value, and the values."""
+    """Collect values into one list for each of ``count`` groups.
+
+    Each piece is a pair of equally long columns: group numbers and values.
+    """
     if count + sum([len(groups) for groups, _ in pieces]) < NESTED_ROWS_MIN:
         few: list[list[Any]] = [[] for _ in range(count)]
         for groups, values in pieces:

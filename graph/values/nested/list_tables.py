@@ -30,7 +30,7 @@ _SHARED_REFERENCES_MIN = 256
 
 
 class ListTable:
-    """Lists by number. ``sizes`` has the number of elements of each."""
+    """A table of lists, addressed by number. ``sizes[i]`` is the length of list i."""
 
     __slots__ = ("__weakref__", "sizes", "vector_count")
 
@@ -38,30 +38,31 @@ class ListTable:
     vector_count: int
 
     def read(self, numbers: IntArray, offsets: IntArray, counts: IntArray) -> Vector:
-        """``counts`` elements from ``offsets`` on of each of some lists, end to end."""
+        """Concatenate slices: ``counts[i]`` elements from ``offsets[i]`` in list ``numbers[i]``."""
         raise NotImplementedError
 
     def check(self) -> None:
-        """Look at the deadline of the statement that has made the lists, if it is known."""
+        """Check the deadline of the statement that has built these lists, if that is known."""
 
     def objects(self, numbers: IntArray) -> ObjectArray:
-        """Some lists as objects. Equal numbers give one object."""
+        """Return the given lists as Python objects. A repeated number gives the same object."""
         raise NotImplementedError
 
 
 class FlatLists(ListTable):
-    """Lists whose elements lie end to end in one vector. Each becomes an object at most once."""
+    """Lists whose elements are concatenated in one vector. Their Python lists are cached."""
 
     __slots__ = ("_check", "_made", "elements", "starts")
 
     def __init__(
         self, sizes: IntArray, elements: Vector, check: Callable[[], None] | None = None
     ) -> None:
-        """``check`` is the method of a statement's budget that looks at the deadline."""
+        """``check`` is the bound method by which a statement's budget checks the deadline."""
         self.sizes, self.starts = sizes, sizes.cumsum() - sizes
         (self.elements,), self.vector_count = shallow([elements])
         self._made: tuple[ObjectArray, BoolArray] | None = None
-        # The budget may hold this table, and a cycle would keep both after their statement.
+        # A weak reference, because the budget may hold this table. A reference cycle would keep
+        # both alive after their statement.
         self._check = WeakMethod(check) if isinstance(check, MethodType) else None
 
     def read(self, numbers: IntArray, offsets: IntArray, counts: IntArray) -> Vector:
@@ -89,7 +90,7 @@ class FlatLists(ListTable):
             check()
 
     def made(self) -> list[list[Any]]:
-        """The lists that have become objects."""
+        """The Python lists that have been built and cached so far."""
         return [] if self._made is None else self._made[0][self._made[1]].tolist()
 
     def _listed(self, numbers: IntArray) -> list[list[Any]]:
@@ -148,9 +149,10 @@ def unpacked(values: ObjectArray) -> ObjectArray:
 
 
 def segments(sizes: IntArray, lengths: Iterator[int]) -> Iterator[tuple[slice, IntArray, IntArray]]:
-    """Cut the elements of lists with these sizes into pieces of the next ``lengths``.
+    """Split the concatenated elements of lists into pieces, whose sizes come from ``lengths``.
 
-    Yields the lists that a piece touches, where it begins in each, and how much of each it has.
+    ``sizes`` has the length of each list. For each piece, yields the slice of lists that it
+    overlaps, its start offset in each of them, and its number of elements from each.
     """
     ends = sizes.cumsum()
     start, total = 0, ends.item(-1) if len(ends) else 0

@@ -1,7 +1,8 @@
 """A column of lists: each row has the number of its list in a table (``list_tables.py``).
 
-Rows are filtered, repeated and sorted without touching an element, and rows that share a list are
-known to. So a collected list of a million nodes costs nothing more in each of a million rows.
+Rows are filtered, repeated and sorted without touching an element, and rows that share a list have
+the same number. So a collected list of a million nodes costs nothing more in each of a million
+rows.
 """
 
 from __future__ import annotations
@@ -25,14 +26,17 @@ __all__ = ["ListVector", "object_lists"]
 
 # Lists are copied to a new table only up to this average number of elements per row.
 _COPIED_PER_ROW = 64
-# A table with up to this number of lists may have been built for one chunk, without being charged
-# to the memory budget.
+# ``take`` compacts only tables with at most this many lists. Such a table may have been built for
+# one chunk of rows, without being charged to the memory budget.
 _CHUNK_LISTS_MAX = 4 * CHUNK_ROWS
 _LIST_TYPES = frozenset((list, tuple, array, NoneType))
 
 
 class ListVector(NestedVector):
-    """The lists with the ``numbers`` in a ``table``. A null has any number, and the size 0."""
+    """A column of lists: row i is list ``numbers[i]`` of ``table``.
+
+    A null row has an arbitrary number, and the size 0.
+    """
 
     __slots__ = ("numbers", "sizes", "table")
 
@@ -52,7 +56,10 @@ class ListVector(NestedVector):
         present: BoolArray | None = None,
         check: Callable[[], None] | None = None,
     ) -> ListVector:
-        """The lists whose elements lie end to end in a vector. For ``check``, see ``FlatLists``."""
+        """Build lists from their lengths and their concatenated elements.
+
+        ``check`` checks the deadline, as in ``FlatLists``.
+        """
         return ListVector(np.arange(len(sizes)), FlatLists(sizes, elements, check), present)
 
     @property
@@ -77,7 +84,7 @@ class ListVector(NestedVector):
     def take(self, rows: Any) -> ListVector:
         present = None if self.present is None else self.present[rows]
         taken = ListVector(self.numbers[rows], self.table, present)
-        # The few rows that a filter leaves must not keep the elements of all others.
+        # If a filter leaves few rows, copy their lists, so that the rest of the table can be freed.
         is_sparse = 0 < 8 * len(taken) < len(self.table.sizes) <= _CHUNK_LISTS_MAX
         return (_copied([taken]) or taken) if is_sparse and type(rows) is not slice else taken
 
@@ -115,7 +122,10 @@ class ListVector(NestedVector):
         return ListVector(np.maximum(numbers, 0), self.table, numbers >= 0), places
 
     def at(self, positions: IntArray | int) -> Vector:
-        """One element of each list, from its end if the position is negative; null if outside."""
+        """Evaluate ``list[position]`` for each row; null if the position is out of range.
+
+        A negative position counts from the end of the list.
+        """
         offsets: IntArray = np.add(np.where(positions < 0, self.sizes, 0), positions)
         inside = (offsets >= 0) & (offsets < self.sizes)
         if not inside.any():
@@ -148,7 +158,10 @@ def _copied(vectors: Sequence[ListVector]) -> ListVector | None:
 
 
 def object_lists(values: ObjectArray) -> ListVector | None:
-    """Lists, arrays and nulls as a vector that reads no element yet; None if there are others."""
+    """Wrap Python lists, arrays and nulls in a ``ListVector``, without reading their elements.
+
+    Returns None if any value has another type.
+    """
     values, numbers = distinct_objects(values)
     types = set(map(type, values.tolist()))
     if not types <= _LIST_TYPES:

@@ -1,7 +1,8 @@
 """Values of one shape, with a vector for each field, as Arrow's struct arrays have them.
 
 These are maps with the same keys, lists that a literal has made, and paths. Each field keeps its
-own kind, so ``[n.name, n.age]`` is still a column of codes and one of integers.
+own kind, so ``[n.name, n.age]`` is still a column of dictionary-encoded strings and one of
+integers.
 """
 
 from __future__ import annotations
@@ -28,7 +29,10 @@ __all__ = ["MapVector", "PathVector", "StructVector", "TupleVector"]
 
 
 class StructVector(NestedVector):
-    """One or more ``fields``, which only a map names by ``keys``. A null's are unspecified."""
+    """A column of structs, stored as one vector for each field. There is at least one field.
+
+    Only maps have ``keys``, which name the fields. In a null row, the fields are unspecified.
+    """
 
     __slots__ = ("_vector_count", "fields", "keys")
 
@@ -55,7 +59,7 @@ class StructVector(NestedVector):
         return tightened(found if self.present is None else found.with_nulls(self.present))
 
     def has_shape_of(self, other: Vector) -> TypeGuard[Self]:
-        """Whether the fields of another vector mean the same as those of this one."""
+        """Whether ``other`` has the same class, keys and number of fields as this vector."""
         if not isinstance(other, type(self)):
             return False
         return other.keys == self.keys and len(other.fields) == len(self.fields)

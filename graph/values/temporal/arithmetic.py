@@ -1,9 +1,9 @@
 """Arithmetic of temporal values: moments plus durations, durations times numbers.
 
-A duration has three independent parts: months, days, and seconds with nanoseconds. Adding one to
-a moment adds the months first (the day is held within the month), then the days, both on the
-local clock, then the seconds in real time, so that a day added over a change of summer time
-keeps the hour and 24 hours do not (openCypher CIP2015-08-06, "Adding durations").
+A duration has three independent parts: months, days, and seconds with nanoseconds. Adding one to a
+moment adds the months first (the day is clamped to the month's length), then the days, both on the
+local clock, then the seconds in real time, so that a day added over a change of summer time keeps
+the hour and 24 hours do not (openCypher CIP2015-08-06, "Adding durations").
 
 A fraction of a part carries into the next finer one, a month being 30.436875 days on average
 (1/12 of a Gregorian year) and a day 86,400 seconds. Fractions are exact until the last
@@ -37,7 +37,7 @@ DAYS_PER_MONTH = Fraction(30_436_875, 1_000_000)
 
 
 def fraction(value: float | Fraction) -> Fraction:
-    """The number a client meant: 2.3 is 23/10, not the nearest binary fraction.
+    """Convert a number as it is written: 2.3 becomes 23/10, not the nearest binary fraction.
 
     Raises:
         CypherArgumentError: NaN or infinite.
@@ -51,7 +51,7 @@ def fraction(value: float | Fraction) -> Fraction:
 
 
 def duration_of(months: Fraction | int, days: Fraction | int, seconds: Fraction | int) -> Duration:
-    """A duration of possibly fractional parts, fractions carried to the finer part.
+    """Build a duration, carrying fractional months into days and fractional days into seconds.
 
     Raises:
         CypherArgumentError: it is longer than 64 bits of seconds.
@@ -65,7 +65,7 @@ def duration_of(months: Fraction | int, days: Fraction | int, seconds: Fraction 
 
 
 def exact_duration(months: int, days: int, nanos: int) -> Duration:
-    """A duration of whole parts, ``nanos`` being the seconds' part in nanoseconds."""
+    """Build a duration from integers. ``nanos`` is its whole time part, including the seconds."""
     try:
         return Duration(months=months, days=days, nanoseconds=nanos)
     except ValueError:
@@ -77,7 +77,7 @@ def _nanos(duration: Duration) -> int:
 
 
 def negative(duration: Duration) -> Duration:
-    """The duration with the sign of every part turned."""
+    """Negate each part of a duration."""
     return exact_duration(-duration.months, -duration.days, -_nanos(duration))
 
 
@@ -99,7 +99,7 @@ def times(duration: Duration, factor: float | Fraction) -> Duration:
 
 
 def with_whole_days(duration: Duration) -> Duration:
-    """The duration with each 24 hours of its seconds as a day; negative seconds stay."""
+    """Convert each full 24 hours of a duration's seconds to a day, unless they are negative."""
     days, nanos = divmod(max(_nanos(duration), 0), 86_400 * NANOS_PER_SECOND)
     rest = nanos if _nanos(duration) > 0 else _nanos(duration)
     return exact_duration(duration.months, duration.days + days, rest)

@@ -34,7 +34,9 @@ def temporal_from_python(
 
 
 def _date_time(value: datetime, nanoseconds: int) -> DateTime:
-    if value.fold and value.tzinfo is not None:  # the repeated hour; the driver takes the first
+    if value.fold and value.tzinfo is not None:
+        # The second occurrence of the hour that repeats when clocks go back. The driver's
+        # conversion would choose the first.
         microseconds = (value - _EPOCH) // timedelta.resolution
         is_named = isinstance(value.tzinfo, ZoneInfo)
         zone = value.tzinfo if is_named else timezone(value.utcoffset() or timedelta())

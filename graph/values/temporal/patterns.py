@@ -145,9 +145,10 @@ _COUNTS: Final = {
     )
     for letter in letters
 }
-# Letters that strict patterns write and do not read.
+# Letters that a strict pattern can format, but not parse.
 _ONLY_WRITTEN: Final = frozenset("FgvW")
-# Letters of strict patterns that are read into other fields than their own.
+# Letters of strict patterns whose parsed values determine other fields, as a week and a weekday
+# determine the date.
 _INDIRECT: Final = frozenset("ABceNQqwY")
 _PARTS_OF_DAY: Final = (
     "midnight",
@@ -162,12 +163,12 @@ _FIRST_DAY: Final = 678_576  # the ordinal of the first modified Julian day
 
 @dataclass(frozen=True, slots=True)
 class _PatternElement:
-    """A part of a date pattern: a literal, a letter repeated ``count`` times, or an option."""
+    """A part of a date pattern: a literal, a letter repeated ``count`` times, or ``[...]``."""
 
     text: str
     count: int = 0
     inner: tuple[_PatternElement, ...] | None = None
-    # Whether digits follow at once, so that a number must not take more than its own.
+    # Whether another numeric field follows without a separator, so that this one has a fixed width.
     tight: bool = False
     # The width to which the field is left-padded with blanks: the number of p's before its letter.
     width: int = 0
@@ -207,7 +208,7 @@ def _parts(text: str, private: bool, strict: bool) -> tuple[_PatternElement, ...
 
 
 class _MissingField(Exception):
-    """A field that a pattern writes is not there."""
+    """The value lacks a field that the pattern needs for formatting."""
 
 
 class DatePattern:
@@ -216,20 +217,20 @@ class DatePattern:
     __slots__ = ("_expression", "_instant", "_letters", "_parts", "legacy", "strict")
 
     def __init__(self, pattern: str, legacy: bool, strict: bool) -> None:
-        if len(pattern) > _TEXTS_MAX:  # compiling it cannot be interrupted
+        if len(pattern) > _TEXTS_MAX:  # compiling a long pattern cannot be interrupted
             raise ValueError(f"a pattern may have at most {_TEXTS_MAX} characters.")
         named = _NAMED.get(pattern.lower()) if not (legacy or strict) else None
         self.legacy, self.strict = legacy, strict
         self._instant = named is not None and pattern.lower() == "iso_instant"
         self._parts = _parts(named or pattern, named is not None, strict)
-        # The letters in the order of the expression's groups.
+        # The (letter, count) of each capturing group in ``_expression``, in order.
         self._letters: list[tuple[str, int]] = []
         self._expression = re.compile(self._read(self._parts), 0 if strict else re.I)
 
     # ------------------------------------------------------------------------- writing
 
     def write(self, fields: Fields) -> str:
-        """The text of some fields.
+        """Format the fields of a temporal value by this pattern.
 
         Raises:
             ValueError: the pattern has a letter for which there is no field.
@@ -263,7 +264,7 @@ class DatePattern:
     # ------------------------------------------------------------------------- reading
 
     def read(self, text: str) -> Fields:
-        """The fields that a text has.
+        """Parse a text by this pattern, and return its fields.
 
         Raises:
             ValueError: it does not fit the pattern.
@@ -344,7 +345,7 @@ def _take_indirect(fields: Fields, letter: str, count: int, value: str) -> None:
 
 
 def _resolve(fields: Fields) -> None:
-    """Make a date of a week and its day, and an hour of a part of the day."""
+    """Derive the date from week and weekday, and the hour from a phrase like "in the evening"."""
     if fields.keys() >= {"Y", "w", "weekday"} and "day" not in fields:
         first = make_date(fields["Y"], 1, 1).to_ordinal()
         day = date_of_ordinal(first - first % 7 + 7 * (fields["w"] - 1) + fields["weekday"] % 7)
@@ -442,7 +443,7 @@ def _offset_of(text: str) -> int:
 
 
 def _field_text(letter: str, count: int, fields: Fields, legacy: bool) -> str:
-    """One letter's part of the text."""
+    """Format one pattern letter that is repeated ``count`` times."""
     if letter in _ZONE_LETTERS:
         return _zone_text(letter, count, fields, legacy)
     if letter in "SI":
@@ -591,10 +592,10 @@ def _date(fields: Fields) -> Any:
 
 @lru_cache(maxsize=256)
 def date_pattern(pattern: str, *, legacy: bool = False, strict: bool = False) -> DatePattern:
-    """The pattern of a text, or of a name such as ``iso_date``.
+    """Compile a date pattern, given as text or by a name such as ``iso_date``.
 
-    ``legacy``: as Java's older SimpleDateFormat has it, which knows no names, reads any number of
-    digits, and in which S are milliseconds. ``strict``: for Cypher's own functions.
+    ``legacy`` follows Java's older SimpleDateFormat: there are no named patterns, a number may have
+    any count of digits, and S means milliseconds. ``strict`` is for Cypher's own functions.
 
     Raises:
         ValueError: a letter of it has no meaning.

@@ -6,11 +6,11 @@ comparison and text are worked out here, from the time zone object, and never by
 operators. Zones made here are ``datetime.timezone`` for offsets and ``zoneinfo.ZoneInfo`` for
 names; those of the driver (``pytz``) are understood too.
 
-A zone of the IANA database gives an ambiguous local time (the hour that an autumn repeats) its
-first meaning, since ``neo4j.time.DateTime`` has no mark for the second. A moment of the second pass
-has a zone of ``pytz``, which has an object for each offset of a zone. Such an object is wrong for
-other times of the year, and a local time that the clocks skip in spring exists on no clock. So a
-new local time becomes a moment by :func:`zoned`.
+When clocks go back, an hour occurs twice. With a ``ZoneInfo`` zone, such a local time means its
+first occurrence, since ``neo4j.time.DateTime`` has no ``fold``. The second occurrence uses a
+``pytz`` zone instead, which has a separate object for each offset. Such an object is wrong at other
+times of the year, and a local time that is skipped in spring does not exist. So always use
+:func:`zoned` to turn a new local time into a date-time.
 
 Sources: openCypher CIP2015-08-06 (date and time); ISO 8601; Neo4j's Cypher manual, "Temporal
 values".
@@ -135,7 +135,10 @@ def zone_name(zone: native.tzinfo | None) -> str | None:
 
 
 def _native_moment(value: DateTime, zone: native.tzinfo) -> native.datetime:
-    """The time on the clock of ``value``, in a like year if Python does not know its own."""
+    """Convert ``value`` to a Python datetime with the same local time.
+
+    A year outside Python's range is replaced by one with the same calendar.
+    """
     hour, minute, second, _ = value.hour_minute_second_nanosecond
     day = native.date.fromordinal(like_ordinal(value.to_ordinal()))
     return native.datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=zone)
@@ -162,8 +165,8 @@ def offset_seconds(value: Any) -> int | None:
 
 
 def local_nanos(value: DateTime) -> int:
-    """Nanoseconds from 1970-01-01T00:00 on the value's own clock."""
-    # Not by ``value.time()``, which makes a new Time.
+    """Nanoseconds from 1970-01-01T00:00 to the value's local time, ignoring its offset."""
+    # Avoid ``value.time()``, which would construct a new Time object.
     hour, minute, second, nanosecond = value.hour_minute_second_nanosecond
     seconds = (
         (value.to_ordinal() - UNIX_EPOCH_ORDINAL) * 86_400 + hour * 3600 + minute * 60 + second
@@ -210,7 +213,7 @@ def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
 
 
 def pytz_variant(zone: Any, utc: native.datetime, offset: native.timedelta) -> native.tzinfo:
-    """The object that a zone of ``pytz`` has for the offset that is in force at an instant.
+    """Return the ``pytz`` tzinfo object for the offset that ``zone`` has at the instant ``utc``.
 
     The tables of ``pytz`` end with 2037, so a later offset is looked for in that year.
     """
@@ -228,10 +231,10 @@ def whole_zone(zone: native.tzinfo) -> native.tzinfo:
 
 
 def zoned(date: Date, clock: Time) -> DateTime:
-    """The moment at a local time, with the clock's offset if its zone has that then.
+    """Combine a date and a time, keeping the time's offset only if its zone has it on that date.
 
     So ``clock`` may come from another day: a summer's offset is not taken into winter. A time that
-    the clocks skip is as much later as they are put forward: 02:30 becomes 03:30.
+    is skipped when clocks go forward moves ahead by the length of the gap: 02:30 becomes 03:30.
     """
     value = DateTime.combine(date, clock)
     zone = clock.tzinfo
@@ -246,8 +249,10 @@ def zoned(date: Date, clock: Time) -> DateTime:
 
 
 def with_offset(value: DateTime, seconds: int | None) -> DateTime:
-    """Return the same local time with the given offset, if the zone allows it. This disambiguates
-    the hour that repeats when clocks go back."""
+    """Return the same local time with the given offset, if the zone allows it.
+
+    This disambiguates the hour that repeats when clocks go back.
+    """
     if seconds is None or offset_seconds(value) == seconds:
         return value
     other = date_time_of_instant(local_nanos(value) - seconds * NANOS_PER_SECOND, value.tzinfo)
@@ -260,7 +265,7 @@ def time_of_ticks(ticks: int, zone: native.tzinfo | None) -> Time:
 
 
 def time_key(value: Time) -> tuple[int, int]:
-    """(nanoseconds in UTC, offset): how times of day with an offset order."""
+    """The sort key of a time of day with an offset: (nanoseconds in UTC, offset)."""
     offset = offset_seconds(value) or 0
     return value.ticks - offset * NANOS_PER_SECOND, offset
 
@@ -389,7 +394,7 @@ _FIELDS = {
 }
 
 
-# Fields of durations as Memgraph calls them.
+# Maps Memgraph's singular names for the fields of a duration to Neo4j's plural ones.
 SINGULARS = {
     name: f"{name}s"
     for name in ("day", "hour", "minute", "second", "millisecond", "microsecond", "nanosecond")
@@ -468,7 +473,7 @@ def _zone_component(value: Any, key: str) -> Any:
     if isinstance(value, DateTime):
         millis = epoch_nanos(value) // 1_000_000
         if key == "epochSeconds":
-            # Java cuts a quotient towards 0, so Neo4j does before 1970.
+            # Round toward zero, as Java's division does in Neo4j. This matters before 1970.
             return _quotient(millis, 1_000)[0]
         if key == "epochMillis":
             return millis

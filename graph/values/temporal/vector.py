@@ -57,7 +57,7 @@ _MADE_AT_ONCE = 8_192
 
 
 class TemporalType(IntEnum):
-    """Cypher's temporal types. The numbers may be stored."""
+    """Cypher's temporal types. Their numbers may be stored, so they must not change."""
 
     DATE = 0
     LOCAL_TIME = 1
@@ -70,7 +70,8 @@ class TemporalType(IntEnum):
 class TemporalVector(Vector):
     """Temporal values of one type. ``present`` is false for nulls, and None if there are none.
 
-    ``source`` has an array in which their objects exist already, and the place of each.
+    If the values already exist as Python objects, ``source`` is the array that holds them, and each
+    row's index in that array.
     """
 
     __slots__ = ("_objects", "_source", "cells", "present", "type", "zones")
@@ -92,7 +93,7 @@ class TemporalVector(Vector):
         self._objects, self._source = objects, source
 
     def _existing(self) -> npt.NDArray[Any] | None:
-        """The objects, if none has to be made."""
+        """Return the values as Python objects if those exist already, and otherwise None."""
         if self._objects is None and self._source is not None:
             self._objects = self._source[0].take(self._source[1])
         return self._objects
@@ -106,7 +107,8 @@ class TemporalVector(Vector):
                 some = rows[start : start + _MADE_AT_ONCE]
                 some = some.take(stable_order([column[some] for column in self.cells.T]))
                 cells, is_new = self.take(some).cells, np.ones(len(some), np.bool_)
-                is_new[1:] = (cells[1:] != cells[:-1]).any(axis=1)  # an expansion repeats values
+                # Build equal values only once, since expanding a pattern repeats rows.
+                is_new[1:] = (cells[1:] != cells[:-1]).any(axis=1)
                 made = np.fromiter(self._made(*cells[is_new].T.tolist()), object)
                 objects[some] = made.take(is_new.cumsum() - 1)
             self._objects = objects
@@ -135,7 +137,7 @@ class TemporalVector(Vector):
         source = self._source and (self._source[0], self._source[1][rows])
         objects = None if source or self._objects is None else self._objects[rows]
         if isinstance(rows, np.ndarray) and rows.dtype == np.int64 and self.cells.flags.forc:
-            by_rows = self.cells.flags.c_contiguous  # ``take`` is faster than an index of rows
+            by_rows = self.cells.flags.c_contiguous  # ``take`` is faster than ``cells[rows]``
             cells = self.cells.take(rows, 0) if by_rows else self.cells.T.take(rows, 1).T
         else:
             cells = self.cells[rows]
@@ -196,7 +198,10 @@ def temporal_type(value: Any) -> TemporalType | None:
 
 
 def as_cells(vector: Vector) -> TemporalVector | None:
-    """A vector as cells, if ``pack`` takes its values. An object that rows share is read once."""
+    """Convert a vector to a ``TemporalVector``; None unless its values have one temporal type.
+
+    An object that several rows share is converted only once.
+    """
     if isinstance(vector, TemporalVector):
         return vector
     if type(vector) is not Vector or vector.kind is not Kind.OBJECT:
@@ -211,7 +216,10 @@ def as_cells(vector: Vector) -> TemporalVector | None:
 
 
 def pack(values: Sequence[Any]) -> TemporalVector | None:
-    """The values as cells. None unless some are temporal, and all but the nulls have one type."""
+    """Convert objects to a ``TemporalVector``.
+
+    Returns None if all values are null, or the non-null values are not all of one temporal type.
+    """
     type = temporal_type(next((value for value in values if value is not None), None))
     if type is None:
         return None
@@ -223,7 +231,7 @@ def pack(values: Sequence[Any]) -> TemporalVector | None:
         rows.append((0, 0, 0, 0) if value is None else _cell(value, zones))
     try:
         cells = np.array(rows, dtype=np.int64)
-    except OverflowError:  # the parts of a duration may cancel each other
+    except OverflowError:  # one part of a duration may exceed 64 bits if another part cancels it
         return None
     present = np.array([value is not None for value in values], dtype=np.bool_)
     return TemporalVector(type, cells, None if present.all() else present, tuple(zones) or (None,))

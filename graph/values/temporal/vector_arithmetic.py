@@ -48,7 +48,11 @@ _UNIT_TICKS = {
 
 
 class _Clocks:
-    """The zones of some moments. ``unsure`` marks the rows whose offset is undetermined."""
+    """Looks up the UTC offsets for a column of date-times.
+
+    ``unsure`` marks the rows whose offset cannot be told from the day alone, as near a daylight
+    saving transition.
+    """
 
     def __init__(self, moments: TemporalVector) -> None:
         self._cells = moments.cells
@@ -119,7 +123,7 @@ def moved(values: TemporalVector, by: TemporalVector, sign: int, single: Single)
 def truncated(
     values: TemporalVector, type: TemporalType, unit: str | None, single: Single
 ) -> Vector | None:
-    """Dates or date-times as values of ``type``, cut to a unit if one is given."""
+    """Convert dates or date-times to ``type``, truncated to ``unit`` if one is given."""
     if values.type not in DATED or (type is _T.ZONED_DATETIME and values.type is not type):
         return None
     cells, clocks = values.cells, _Clocks(values)
@@ -165,11 +169,14 @@ def distance(a: TemporalVector, b: TemporalVector, unit: str, single: Single) ->
 
 
 def _whole_days(days: IntArray, later: IntArray) -> IntArray:
-    """Days between two dates, without the one that the difference of the clocks leaves short."""
+    """Reduce a difference of dates to complete days: Monday 18:00 to Wednesday 06:00 is one day.
+
+    ``later`` is the sign of the end's time of day minus the start's.
+    """
     return np.where(np.sign(days) == -later, days + later, days)
 
 
 def _in_long_months(days: IntArray) -> IntArray:
-    """Days as they would be counted if each month had 32."""
+    """Number the days as if each month had 32, so that a difference / 32 counts whole months."""
     month = month_of(days)
     return month * 32 + days - first_day(month)

@@ -1,6 +1,6 @@
 """The components and the order of temporal values, computed from their cells (``vector.py``).
 
-Days and months are counted from 1970. The functions for single values define the results.
+Days and months are counted from 1970. The results must equal those of the scalar functions.
 """
 
 from __future__ import annotations
@@ -41,9 +41,10 @@ __all__ = [
 _T = TemporalType
 DATED = (_T.DATE, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
 _CLOCKED = (_T.LOCAL_TIME, _T.ZONED_TIME, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
-# The days of the years 1 to 9999.
+# The first day of the year 1 and the last day of 9999, counted from 1970-01-01.
 _DAY_MIN, _DAY_MAX = -719_162, 2_932_896
-# A duration's seconds below this, which are 272 years, have nanoseconds that fit 64 bits.
+# The limit on each part of a duration. This many seconds (272 years) still fit in 64 bits as
+# nanoseconds.
 _PART_MAX = 1 << 33
 # Below this number of rows, handling objects one by one is faster than converting them to cells.
 _PACKED_ROWS_MIN = 32
@@ -52,7 +53,7 @@ _Column = Callable[[IntArray], IntArray]
 
 
 def is_ordinary(vector: TemporalVector) -> bool:
-    """Whether all values are so near that no computation on their cells overflows."""
+    """Whether all values are in the range where 64-bit arithmetic on them cannot overflow."""
     if vector.type is _T.DURATION:
         return bool(
             vector.cells.min(initial=0) > -_PART_MAX and vector.cells.max(initial=0) < _PART_MAX
@@ -62,9 +63,10 @@ def is_ordinary(vector: TemporalVector) -> bool:
 
 
 def cell_operands(*vectors: Vector) -> list[TemporalVector]:
-    """Operands as ordinary cells of one length, if some have cells or many rows.
+    """Convert operands to equally long ``TemporalVector``s, for vectorized computation.
 
-    Otherwise, and if one is not of one temporal type, the list is empty.
+    Returns an empty list if the caller should compute row by row: there are too few rows, or an
+    operand is not of one temporal type, has extreme values, or is the constant null.
     """
     length = max(map(len, vectors))
     if length < (2 if TemporalVector in map(type, vectors) else _PACKED_ROWS_MIN):
@@ -101,7 +103,7 @@ def toward_zero(values: IntArray, unit: int) -> IntArray:
 
 
 def epoch_seconds(cells: IntArray) -> IntArray:
-    """The whole seconds of moments since 1970; a local one counts as UTC."""
+    """Each row's whole seconds since 1970. A value without a zone counts as UTC."""
     return cells[:, DAY] * 86_400 + cells[:, TICKS] // NANOS_PER_SECOND - cells[:, OFFSET]
 
 
@@ -138,7 +140,7 @@ _OF_DAYS: dict[str, _Column] = {
     **dict.fromkeys(("dayOfWeek", "weekDay"), _day_of("week")),
     **dict.fromkeys(("dayOfQuarter", "quarterDay"), _day_of("quarter")),
 }
-# The nanoseconds of each unit of a clock, and how many of them it counts.
+# For each component of a time of day: its unit in nanoseconds, and its modulus.
 _OF_TICKS = {
     "hour": (3_600 * NANOS_PER_SECOND, 24),
     "minute": (60 * NANOS_PER_SECOND, 60),
@@ -165,7 +167,7 @@ _FRACTIONS = {"milliseconds": 1_000_000, "microseconds": 1_000, "nanoseconds": 1
 
 
 def component_vector(vector: TemporalVector, key: str) -> Vector | None:
-    """``value.key`` of all values; None if it takes their objects."""
+    """Evaluate ``value.key`` for all rows; None if the caller must fall back to Python objects."""
     found = _component(vector.type, vector.cells, field_name(key)) if is_ordinary(vector) else None
     return None if found is None else Vector(Kind.INT, found, vector.present)
 
@@ -198,9 +200,10 @@ def _duration_component(cells: IntArray, key: str) -> IntArray | None:
 
 
 def order_keys(vector: TemporalVector, others: Sequence[TemporalVector] = ()) -> list[IntArray]:
-    """Integers by which ordinary values are ordered and equal, the most important first.
+    """Return integer columns for sorting and comparing the values, the most significant first.
 
-    They can be compared with the keys of ``others``. Those of nulls are 0.
+    The values must satisfy ``is_ordinary``. The keys are comparable with those of the vectors in
+    ``others``. Null rows get 0.
     """
     cells = vector.cells
     if vector.type is _T.DURATION:

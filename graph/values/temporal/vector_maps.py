@@ -1,7 +1,7 @@
-"""Makes a column of dates, date-times or durations of a column of maps with integers.
+"""Vectorized ``date(map)``, ``datetime(map)`` and ``duration(map)``, for maps of integers.
 
-Each function gives None for other keys, nulls and wrong or extreme values. The functions for single
-values then compute the rows, and define the results.
+Each function returns None for unsupported keys, nulls, and invalid or extreme values. The caller
+then falls back to the scalar functions, which define the correct results.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _RANGES = {
     "second": (0, 59),
 }
 _PER_SECOND = {"epochSeconds": 1, "epochMillis": 1_000}
-# The part of a duration that each amount adds to, and how much.
+# For each key of ``duration(map)``: the part of the duration that it adds to, and its multiplier.
 _AMOUNTS = {
     "years": (MONTHS, 12),
     "months": (MONTHS, 1),
@@ -52,7 +52,7 @@ _AMOUNT_MAX = 1 << 40
 
 
 def _integers(maps: Vector) -> dict[str, IntArray]:
-    """The values by key, if all are integers."""
+    """Return each map key's column; an empty dict unless all values are non-null integers."""
     if not isinstance(maps, MapVector):
         return {}
     fields = {key: maps.get(key) for key in maps.keys}
@@ -62,7 +62,10 @@ def _integers(maps: Vector) -> dict[str, IntArray]:
 
 
 def wall_clock(fields: Mapping[str, IntArray]) -> tuple[IntArray, Any] | None:
-    """The days and ticks of a year and some of the finer fields, down to the second."""
+    """Convert columns of year, month, ... second to (days since 1970, nanoseconds of the day).
+
+    A missing field takes its lowest value. Returns None if any value is out of range.
+    """
     values: list[Any] = [fields.get(name, low) for name, (low, _) in _RANGES.items()]
     for numbers, (low, high) in zip(values, _RANGES.values(), strict=True):
         if np.min(numbers) < low or np.max(numbers) > high:
@@ -94,7 +97,7 @@ def moments_of(maps: Vector, type: TemporalType) -> TemporalVector | None:
 
 
 def durations_of(maps: Vector) -> TemporalVector | None:
-    """``duration(map)``."""
+    """Evaluate ``duration(map)`` on a column of maps; None if they are unsupported."""
     fields = _integers(maps)
     if not fields or not fields.keys() <= _AMOUNTS.keys():
         return None

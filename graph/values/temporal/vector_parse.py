@@ -35,7 +35,7 @@ _NUMBERS = _FORM.groupindex.keys() - {"gap", "zone", "sign"}
 def parsed_cells(
     texts: Sequence[str | None], type: TemporalType, gaps: str = "T", *, in_utc: bool = False
 ) -> TemporalVector | None:
-    """The texts as values of ``type``; None unless they are many, and all of the usual form.
+    """Parse ISO 8601 texts as ``type``; None if they are too few, or one does not fit ``_FORM``.
 
     ``gaps`` has the allowed separators before the time. With ``in_utc``, a missing zone means UTC.
     """
@@ -68,7 +68,10 @@ def _fits(form: re.Match[str], type: TemporalType, gaps: str, in_utc: bool) -> b
 
 
 def _cells(text: str, form: re.Match[str]) -> IntArray | None:
-    """Day, ticks and offset of texts that lie end to end; None unless all have the ``form``."""
+    """Parse concatenated texts of equal length into rows of (day, nanoseconds of day, offset).
+
+    Returns None unless all are valid and have the layout of ``form``, the match of the first text.
+    """
     if not text.isascii():
         return None
     matrix = np.frombuffer(text.encode(), np.uint8).reshape(-1, form.end())
@@ -81,7 +84,7 @@ def _cells(text: str, form: re.Match[str]) -> IntArray | None:
         return None
     fields = {}
     for name in _NUMBERS:
-        start, stop = form.span(name)  # which is empty for a field that the form lacks
+        start, stop = form.span(name)  # the span is empty for a field that the texts lack
         fields[name] = digits[:, start:stop] @ 10 ** np.arange(stop - start)[::-1]
     clock = wall_clock(fields)
     if clock is None or fields["hours"].max() > 17 or fields["minutes"].max() > 59:

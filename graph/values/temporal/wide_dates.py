@@ -34,7 +34,7 @@ __all__ = [
 
 YEAR_MAX = 999_999_999
 _DAYS_PER_CYCLE = 146_097
-_ORDINAL_MAX = 3_652_059  # of 9999-12-31
+_ORDINAL_MAX = 3_652_059  # the ordinal of 9999-12-31
 
 
 class WideDate(Date):

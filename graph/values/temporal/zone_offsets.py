@@ -13,14 +13,17 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["CHANGING", "local_offsets", "steady_offsets"]
 
-# In place of an offset: the clocks are put forward or back around that day.
+# Returned instead of an offset if the zone's offset changes on or near that day.
 CHANGING = 1 << 20
 # The number of days to check on each side of a day. Two zones differ by up to 36 hours.
 _MARGIN_DAYS = 2
 
 
 def steady_offsets(zone: native.tzinfo, days: IntArray) -> IntArray:
-    """The zone's offset in seconds around each day since 1970, or ``CHANGING``."""
+    """The zone's offset in seconds for each of ``days``, or ``CHANGING`` near a transition.
+
+    Days are counted from 1970-01-01.
+    """
     different, places = np.unique(days, return_inverse=True)
     return np.array([_steady(zone, day) for day in different.tolist()], dtype=np.int64)[places]
 
