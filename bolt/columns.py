@@ -1,7 +1,8 @@
 """Columnar results for clients that ask for them: the data of RECORD messages in a few buffers.
 
 A COLUMNS message stands for as many RECORD messages as it has rows. Only Rayft's own handle asks
-for it (``patch_bolt`` in HELLO, ``Dialect.columns``), and takes both. It is a PackStream structure:
+for it (``patch_bolt`` in HELLO, ``Dialect.columns``), and it accepts RECORD messages too. It is a
+PackStream structure:
 
     tag 72   number of rows, then a list of columns: [kind, valid, data ...]
 
@@ -13,13 +14,13 @@ for it (``patch_bolt`` in HELLO, ``Dialect.columns``), and takes both. It is a P
     kind 5   Date      days since 1970-01-01, 4 bytes
     kind 6   List of Floats   offsets, 4 bytes each; the numbers, end to end
 
-Offsets are one more than rows: value *i* begins at the one and ends at the next. Numbers are
+For n rows there are n + 1 offsets: value i runs from offset i to offset i + 1. Numbers are
 little-endian. ``valid`` is null if there is no null among the values; else it has a bit for each
 row. The lowest bit of a byte comes first. That is how Apache Arrow lays out its arrays, so a client
 that wants these has nothing to convert. Neither side needs Arrow for it.
 
-Date-times are of kind 0, which every release of the handle reads. They have ``valid`` even without
-a null if their list has the layout of ``date_time_lists.py``.
+Date-times are of kind 0, which every release of the handle reads. If their list has the fixed
+layout of ``date_time_lists.py``, ``valid`` is sent even without nulls, to signal that.
 """
 
 from __future__ import annotations
@@ -94,7 +95,8 @@ def encode_columns(columns: Sequence[Vector | list[Any]], count: int, dialect: D
     """Encode rows as one framed COLUMNS message. Raises ``EncodingError``."""
     pack = packer_for(dialect).pack
     nulls = pack([None] * len(columns))
-    parts = [_HEAD, pack(count), nulls[: len(nulls) - len(columns)]]  # the head of a list
+    # The last item is the header of the list of columns.
+    parts = [_HEAD, pack(count), nulls[: len(nulls) - len(columns)]]
     for column in columns:
         if isinstance(column, TemporalVector) and (packed := pack_date_times(column, dialect)):
             parts += [_VALUES_HEAD, pack(_bits(~column.null_mask())), packed]
@@ -141,7 +143,7 @@ def _strings(column: list[Any], valid: npt.NDArray[np.bool_] | None) -> list[Any
         if len(data) != len(text):
             column = [value.encode() for value in column]
     except UnicodeEncodeError:
-        return None  # the packer says what is wrong
+        return None  # fall back to PackStream, whose packer reports the error
     return _with_offsets(ColumnKind.STRING, column, valid, data)
 
 
@@ -176,7 +178,7 @@ def _plain(kind: ColumnKind) -> Callable[[list[Any], Any], list[Any] | None]:
         try:
             return [kind, _bits(valid), _data(kind, np.array(column, _DTYPES[kind]))]
         except OverflowError:
-            return None  # the packer says what is wrong
+            return None  # fall back to PackStream, whose packer reports the error
 
     return write
 
@@ -275,7 +277,7 @@ def decode_columns(body: bytes, dialect: Dialect) -> tuple[int, list[WireColumn]
 
 
 def _decode(body: bytes, start: int, count: int, dialect: Dialect) -> tuple[WireColumn, int]:
-    """The column at ``start``, and its end."""
+    """Decode the column at offset ``start``, and return it with the offset of its end."""
     if body.startswith(_VALUES_HEAD, start):
         valid, at = unpack(body, start + len(_VALUES_HEAD), RESULTS)
         if type(valid) is bytes:

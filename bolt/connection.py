@@ -14,10 +14,10 @@ and work in progress should be stopped. The request concerned is still answered 
 (Ignored is then legal for any request), and everything between it and the RESET comes out as
 ``IgnoredRequest``.
 
-A request with a field that it cannot have comes out as ``InvalidRequest``, and is answered with a
-failure like one that could not be carried out. Any other violation by the peer is raised by
-``next_event`` when its turn comes, that is after the valid requests before it have been answered.
-The connection is DEFUNCT then: write the error's ``farewell``, close.
+A request with an invalid field comes out as ``InvalidRequest``, and is answered with a failure like
+one that could not be carried out. Any other violation by the peer is raised by ``next_event`` when
+its turn comes, that is after the valid requests before it have been answered. The connection is
+DEFUNCT then: write the error's ``farewell``, close.
 
 What must never happen: a request handed out in a state that does not allow it; an answer to the
 wrong request; READY without authentication; memory use that a peer controls (``queue_full`` says
@@ -94,7 +94,7 @@ class ServerConnection:
         self._dialect: Dialect | None = None
         self._limits = UNAUTHENTICATED
         self._opening = bytearray()
-        self._greeting: Handshake | None = None  # to be handed out, or not answered yet
+        self._greeting: Handshake | None = None  # a handshake event that still needs an answer
         self._choosing = False  # the client chooses the version, from a manifest
         self._deframer = Deframer(UNAUTHENTICATED.message_bytes_max)
         self._queue: deque[bytes] = deque()
@@ -172,7 +172,7 @@ class ServerConnection:
             self._interrupt()
 
     def _open(self) -> bytes:
-        """Look at the client's handshake; return the bytes behind it once it is complete."""
+        """Parse the client's handshake. Once it is complete, return the bytes that follow it."""
         opening = bytes(self._opening)
         try:
             if self._choosing:
@@ -204,7 +204,7 @@ class ServerConnection:
         return self._agree(version)
 
     def _agree(self, version: tuple[int, int]) -> bytes:
-        """Go on with ``version``; return what follows the handshake."""
+        """Adopt the negotiated ``version``, and return the bytes that follow the handshake."""
         self._protocol = PROTOCOLS[version]
         self._dialect = self._protocol.dialect
         rest = bytes(self._opening)
@@ -242,7 +242,7 @@ class ServerConnection:
         return NEED_DATA
 
     def peek(self, index: int = 0) -> Request | None:
-        """The request that waits at ``index`` behind the present one, without taking it.
+        """Return the queued request at ``index`` (0 is the next one), without dequeuing it.
 
         None if it has not arrived, if a RESET is waiting (then it will be ignored), or if it is
         malformed. Whether it is legal depends on answers not yet given: it is only a hint.
@@ -289,7 +289,10 @@ class ServerConnection:
         return request
 
     def _without_transition(self, body: bytes) -> Event:
-        """A request that this state has no row for: GOODBYE, one to ignore, or a violation."""
+        """Handle a request for which the state table has no transition from the current state.
+
+        It is a GOODBYE, a request to ignore, or a protocol violation.
+        """
         assert self._protocol is not None
         tag = request_tag(body, self._protocol)
         if self._state in IGNORING and tag not in _NEVER_IGNORED:
@@ -310,7 +313,7 @@ class ServerConnection:
         return self._last_qid + 1
 
     def _numbered(self, request: Pull | Discard) -> Pull | Discard:
-        """The request with the number of the result that it reads, which must be open."""
+        """Resolve the ``qid`` of a PULL or DISCARD, and check that this result is open."""
         if self._state in _IN_TRANSACTION:
             qid = self._last_qid if request.qid == -1 else request.qid
             is_open = qid in self._streams
@@ -325,8 +328,8 @@ class ServerConnection:
     def send(self, response: Response) -> bytes:
         """Answer the request last handed out; return the bytes to write.
 
-        For a RUN in an explicit transaction the result's number, for HELLO the accepted patches,
-        are added to the metadata. Raises ``LocalProtocolError`` if the answer is not legal now,
+        The metadata gets the result's ``qid`` for a RUN in an explicit transaction, and the
+        accepted patches for HELLO. Raises ``LocalProtocolError`` if the answer is not legal now,
         and ``EncodingError`` if its metadata cannot be sent; the request then still waits for its
         answer.
         """
@@ -348,7 +351,7 @@ class ServerConnection:
         return data
 
     def records_written(self) -> None:
-        """Say that RECORD messages made elsewhere go to the socket before the answer to a PULL.
+        """Check that the caller may now write pre-encoded RECORD messages to the socket.
 
         Raises ``LocalProtocolError`` unless a PULL is waiting for its answer.
         """
@@ -356,7 +359,7 @@ class ServerConnection:
             raise LocalProtocolError("records can only be sent in response to a PULL")
 
     def send_encoded(self, data: bytes) -> bytes:
-        """Answer a request about a transaction with a SUCCESS that was encoded elsewhere.
+        """Answer RUN, PULL, DISCARD, BEGIN or COMMIT with a SUCCESS that is already encoded.
 
         ``data`` is ``encode_message(Success(...))`` in this connection's dialect: for RUN with the
         ``qid`` the request carries, for the others without ``has_more``. Returns ``data``. Raises
@@ -374,7 +377,7 @@ class ServerConnection:
         return data
 
     def result_written(self) -> None:
-        """Say that a RUN and the PULL behind it are answered, with a result that has no more rows.
+        """Record that the caller has answered a RUN and the following PULL with a whole result.
 
         No result is opened, so the state stays. Raises ``LocalProtocolError`` unless a RUN is
         waiting for its answer, and ``peek`` shows a PULL.
@@ -469,7 +472,10 @@ class ServerConnection:
         return self.dialect == _NEWEST and isinstance(patches, list) and COLUMNS_PATCH in patches
 
     def _follow_streams(self, asked: Request, state: States, has_more: bool) -> States:
-        """Keep the open results of a transaction; the last one read leads back to TX_READY."""
+        """Track a transaction's open results, and return the next state.
+
+        The state returns to TX_READY only when the last open result has been consumed.
+        """
         if isinstance(asked, Run) and asked.qid >= 0:
             self._last_qid = asked.qid
             self._streams.add(asked.qid)
@@ -478,7 +484,7 @@ class ServerConnection:
             if self._streams:
                 return States.TX_STREAMING
         elif state in _AT_REST:
-            # BEGIN, COMMIT, ROLLBACK, RESET: numbering restarts.
+            # After BEGIN, COMMIT, ROLLBACK or RESET, qids start again at 0.
             self._streams.clear()
             self._last_qid = -1
         return state

@@ -1,4 +1,4 @@
-"""A PackStream list of date-times in which all have one length, so that NumPy writes and reads it.
+"""PackStream lists of date-times with a fixed size per item, which NumPy can write and read.
 
 PackStream lets an integer take more bytes than it needs. So any reader of Bolt 5 takes such a list,
 and one that knows the layout finds the seconds and nanoseconds without making an object.
@@ -32,7 +32,10 @@ _SECONDS, _NANOS, _OFFSET = slice(3, 11), slice(12, 16), slice(17, 21)
 
 @dataclass(frozen=True, slots=True)
 class DateTimeList:
-    """A received list. ``microseconds`` count from 1970, with local date-times as if in UTC."""
+    """A received list of date-times.
+
+    ``microseconds`` has each value's time since 1970. A value without a zone counts as UTC.
+    """
 
     microseconds: IntArray
     is_zoned: bool
@@ -45,7 +48,11 @@ class DateTimeList:
 
 
 def pack_date_times(vector: TemporalVector, dialect: Dialect) -> bytes | None:
-    """Ordinary cells as a list; None unless they are date-times with one zone's name, or none."""
+    """Encode date-times as a PackStream list with fixed-size items, or return None.
+
+    The values must all be local, all have plain offsets, or all have the same named zone. The
+    caller ensures that they satisfy ``is_ordinary``.
+    """
     name, *others = set(map(zone_name, vector.zones))
     cells = vector.cells
     fields = [(_SECONDS, epoch_seconds(cells)), (_NANOS, cells[:, TICKS] % NANOS_PER_SECOND)]
@@ -71,7 +78,10 @@ def pack_date_times(vector: TemporalVector, dialect: Dialect) -> bytes | None:
 def unpack_date_times(
     data: bytes, start: int, present: BoolArray, dialect: Dialect
 ) -> DateTimeList | None:
-    """The list at ``start``, with nulls where not ``present``; None if it has another layout."""
+    """Decode the list at ``start``; None unless it has the layout of ``pack_date_times``.
+
+    ``present`` is false for the items that are null.
+    """
     head = _LIST_32 + len(present).to_bytes(4)
     if not data.startswith(head, start) or not present.any():
         return None

@@ -53,8 +53,8 @@ class RemoteProtocolError(BoltError):
     """The peer broke the protocol. ``farewell`` is what to send before closing; it may be empty."""
 
     code = status.REQUEST_INVALID
-    # Whether the peer gets a FAILURE before the connection ends. Neo4j ends some without a word,
-    # and drivers take that for a lost connection, not for an error of the program's.
+    # Whether the peer gets a FAILURE before the connection is closed. For some violations Neo4j
+    # just closes it, which drivers treat as a lost connection and not as an error in the program.
     sends_failure = True
 
     def __init__(self, message: str, *, code: str | None = None, farewell: bytes = b"") -> None:
@@ -69,7 +69,7 @@ class UnknownRequestError(RemoteProtocolError):
 
 
 class RequestError(RemoteProtocolError):
-    """A request with a field that it cannot have. The connection lives on, after a RESET."""
+    """A request with an invalid field. The connection stays open, and works again after RESET."""
 
 
 class PackStreamError(RequestError):

@@ -38,7 +38,7 @@ def frame_parts(parts: Sequence[bytes]) -> bytes:
     if left <= CHUNK_BYTES_MAX:
         return b"".join([left.to_bytes(2, "big"), *parts, _END])
     pieces: list[bytes | memoryview] = []
-    room = 0  # in the current chunk
+    room = 0  # the free bytes in the current chunk
     for rest in map(memoryview, parts):
         while rest:
             if not room:

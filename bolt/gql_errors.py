@@ -1,4 +1,4 @@
-"""Which GQLSTATUS an error has, and its cause, where the Neo4j code says too little.
+"""Finds an error's GQLSTATUS and that of its cause, where the Neo4j code is too general.
 
 Neo4j answers with a chain: a general status, and a particular one as its cause. Drivers show both.
 Many errors share a code (``SyntaxError``), so they are told apart by openCypher's name of the error
@@ -93,7 +93,8 @@ MEANINGS: Final = {
     "G1001": "edges still exist",
 }
 
-# openCypher's name of the error -> status ("" for that of the code), and its cause.
+# openCypher's name of an error -> (status, status of its cause). An empty status keeps the default
+# for the error's Neo4j code.
 _OF_DETAIL: Final = {
     "AmbiguousAggregationExpression": ("", "42I18"),
     "FloatingPointOverflow": ("22003", ""),

@@ -51,8 +51,9 @@ _HTTP_VERBS = (b"GET ", b"POST", b"HEAD", b"PUT ", b"OPTI", b"DELE", b"PATC", b"
 def check_magic(data: bytes) -> None:
     """Raise ``RemoteProtocolError`` unless ``data`` can be, or begins with, Bolt's identification.
 
-    Works on the first bytes as they come, so that a stranger is told at once. The message names
-    what the bytes look like, because the usual cause is a client with the wrong port or scheme.
+    Works on the first bytes as they come, so that a client of another protocol is rejected at once.
+    The message names what the bytes look like, because the usual cause is a client with the wrong
+    port or scheme.
     """
     if data[: len(MAGIC)] == MAGIC[: len(data)]:
         return
@@ -99,7 +100,7 @@ def encode_version(version: tuple[int, int]) -> bytes:
 
 def encode_manifest(preference: Sequence[tuple[int, int]] = PREFERENCE) -> bytes:
     """The server's versions as ranges, best first, and no capabilities."""
-    ranges: list[list[int]] = []  # major, highest minor, how many below it
+    ranges: list[list[int]] = []  # each is [major, highest minor, number of lower minors]
     for major, minor in sorted(preference, reverse=True):
         last = ranges[-1] if ranges else None
         if last is not None and (last[0], last[1] - last[2] - 1) == (major, minor):
@@ -114,9 +115,9 @@ def encode_manifest(preference: Sequence[tuple[int, int]] = PREFERENCE) -> bytes
 def read_choice(
     data: bytes, preference: Sequence[tuple[int, int]] = PREFERENCE
 ) -> tuple[tuple[int, int], int] | None:
-    """A client's answer to a manifest: the version, and where its bytes end; None if incomplete.
+    """Parse a client's answer to the manifest as (version, end offset); None if incomplete.
 
-    Raises ``RemoteProtocolError`` for what was not offered.
+    Raises ``RemoteProtocolError`` for a version or capability that was not offered.
     """
     if len(data) < _VERSION_BYTES:
         return None

@@ -22,9 +22,8 @@ The tag says what a structure is; :class:`~bolt.versions.Dialect` says which of 
 A path's indices come in pairs: which relationship (counted from 1, negative if walked against its
 direction), then which node (counted from 0) it leads to.
 
-A client that does not know vectors or UUIDs finds something else in their place, as with Neo4j:
-from Bolt 6.0 on the structure for what is unsupported, before that a map (``originalType``,
-``reason``).
+As with Neo4j, a client that does not support vectors or UUIDs gets a placeholder: the "unsupported"
+structure from Bolt 6.0 on, and before that a map (``originalType``, ``reason``).
 
 Zones: a fixed offset is read as ``datetime.timezone``, as the engine makes it. A named zone is
 read as ``pytz``'s, whose instances keep which of its two offsets an ambiguous local time has; the
@@ -85,7 +84,7 @@ _POINTS: dict[int, tuple[type[Point], int]] = {
 
 @cache
 def packer_for(dialect: Dialect) -> Packer:
-    """The packer for all values of the engine in ``dialect``. There are three of them."""
+    """Return the packer that encodes all of the engine's values in ``dialect``."""
     nodes = _node_fields if dialect.element_ids else _node_fields_4
     unbound = _unbound_fields if dialect.element_ids else _unbound_fields_4
     structures: dict[type, FieldsFunction] = {
@@ -144,7 +143,7 @@ def _unbound_fields_4(rel: Relationship) -> _Fields:
 
 
 class _Unbound:
-    """A relationship inside a path, where its ends are told by the path."""
+    """A relationship inside a path. It is sent without its end nodes, which the path implies."""
 
     __slots__ = ("relationship",)
 
@@ -179,7 +178,7 @@ def _path_fields(path: Path) -> _Fields:
 
 
 def _offset_seconds(zone: tzinfo, moment: datetime | None) -> int:
-    """Seconds east of Greenwich, at ``moment`` (naive, local) where the zone needs one."""
+    """The zone's UTC offset in seconds at the local time ``moment`` (None for a fixed zone)."""
     offset = zone.utcoffset(None if moment is None else moment.replace(tzinfo=zone))
     if offset is None:
         raise EncodingError(f"time zone {zone} gives no offset: use a fixed offset for a time")
@@ -283,7 +282,10 @@ def parameter_hook(dialect: Dialect) -> StructureHook:
 
 @cache
 def _scalar_hook(utc: bool, vectors: bool, given: bool = False) -> StructureHook:
-    """The hook for temporal and spatial values. With ``given``, clients' points are checked."""
+    """Build the hook that decodes temporal and spatial values.
+
+    ``given`` says that the values come from a client, so the coordinates of points are validated.
+    """
     readers = dict(_SCALARS)
     if given:
         for tag in (_POINT_2D, _POINT_3D):
@@ -338,7 +340,7 @@ def _read_time(nanoseconds: int, offset: int) -> Time:
 
 
 def _read_local_datetime(seconds: int, nanoseconds: int, zone: tzinfo | None = None) -> DateTime:
-    more, nanoseconds = divmod(nanoseconds, _NANOS)  # some clients send more than a second of them
+    more, nanoseconds = divmod(nanoseconds, _NANOS)  # some clients send more than 10**9 nanoseconds
     days, second = divmod(seconds + more, _DAY_SECONDS)
     time = Time.from_ticks(second * _NANOS + nanoseconds, zone)
     return DateTime.combine(_read_date(days), time)
@@ -352,7 +354,7 @@ def _read_datetime_legacy(seconds: int, nanoseconds: int, offset: int) -> DateTi
     return _read_local_datetime(seconds, nanoseconds, _offset_zone(offset))
 
 
-# An offset where a zone's name belongs: some clients send it so, and Neo4j takes it.
+# Some clients send an offset such as +01:00 as the zone's name, and Neo4j accepts that.
 _OFFSET = re.compile(r"([+-])(\d\d)(?::?(\d\d)(?::?(\d\d))?)?")
 
 
@@ -368,7 +370,7 @@ def _named_offset(name: str) -> int | None:
 
 
 def _named_zone(name: str) -> Any:
-    # Asked first, because pytz looks for other names among its files.
+    # Check the name first, because pytz would search its files for an unknown one.
     if name not in pytz.all_timezones_set:
         raise ValueError(f"time zone {name[:64]!r} is not known")
     return pytz.timezone(name)
@@ -381,7 +383,8 @@ def _native(seconds: int) -> datetime:
 def _corrects(exact: datetime, by_pytz: datetime) -> bool:
     """Whether ``pytz``, which knows only the years from 1901 to 2037, has a wrong offset.
 
-    ``pytz`` also rounds local mean time to minutes. That is kept, since ``neo4j.time`` needs it.
+    ``pytz`` also rounds local mean time to minutes. That does not count as wrong, since
+    ``neo4j.time`` needs whole minutes.
     """
     offset = exact.utcoffset()
     return offset != by_pytz.utcoffset() and offset is not None and not offset.seconds % 60
@@ -403,8 +406,8 @@ def _read_datetime_zone(seconds: int, nanoseconds: int, name: str) -> DateTime:
 def _read_datetime_zone_legacy(seconds: int, nanoseconds: int, name: str) -> DateTime:
     """Decode a zoned date-time that is given in local seconds.
 
-    These are ambiguous in a repeated hour, for which standard time is chosen. A time that the
-    clocks skip is moved forward by the length of the gap.
+    Local seconds are ambiguous in a repeated hour, for which standard time is chosen. A time that
+    the clocks skip is moved forward by the length of the gap.
     """
     if (fixed := _named_offset(name)) is not None:
         return _read_datetime_legacy(seconds, nanoseconds, fixed)
@@ -500,7 +503,7 @@ def _database(element_ids: list[Any]) -> tuple[str, ...]:
 
 
 def _read_path(nodes: list[Node], relationships: list[list[Any]], indices: list[int]) -> Path:
-    """Put the ends back on a path's relationships, as the signs of the indices tell."""
+    """Decode a path. The sign of a relationship's index tells its start node from its end node."""
     try:
         walked = [nodes[0]]
         if len(indices) % 2 or any(place < 0 for place in indices[1::2]) or 0 in indices[::2]:

@@ -26,25 +26,27 @@ class Limits:
     """Bounds for one message and for the messages waiting in one connection."""
 
     message_bytes_max: int
-    # Containers (message, map, list, structure) inside one another.
+    # The maximum nesting depth of containers (message, map, list, structure).
     depth_max: int
     # Items of lists, entries of maps and fields of structures in one message, all levels together.
     # A container's size in memory is unrelated to its size on the wire: an empty list is one byte
     # on the wire and 56 in memory.
     elements_max: int
-    # Messages received and not yet asked for, above which ``ServerConnection.queue_full`` is true.
+    # The size of received, unprocessed messages above which ``ServerConnection.queue_full`` is
+    # true.
     queue_bytes_max: int
 
 
-# HELLO and LOGON: a user agent, a routing context, a token. 32 KiB takes a JSON web token with
-# 600 groups in Entra's form. HELLO nests three deep (message, extra, routing or bolt_agent).
+# Before login, a client sends only HELLO and LOGON: a user agent, a routing context and a token. 32
+# KiB holds a JSON web token of Microsoft Entra with 600 groups. HELLO nests three levels deep
+# (message, extra, routing or bolt_agent).
 UNAUTHENTICATED = Limits(
     message_bytes_max=32 * 1024, depth_max=4, elements_max=64, queue_bytes_max=64 * 1024
 )
 
-# 16 MiB is a batch of 50,000 rows of ten small properties. 2 Mi elements is more than 16 MiB of
-# floats make, so that only messages of very many tiny or empty values meet this bound first;
-# decoded they take at most some 200 MB. Depth 64 keeps every recursive reader far from the
+# 16 MiB is a batch of 50,000 rows of ten small properties. A 16 MiB message of floats has fewer
+# than 2 Mi elements, so only messages with very many tiny or empty values reach the element limit
+# first. Decoded, they take at most about 200 MB. Depth 64 keeps every recursive reader far from the
 # interpreter's own limit.
 AUTHENTICATED = Limits(
     message_bytes_max=16 * 1024 * 1024,
@@ -59,7 +61,8 @@ AUTHENTICATED = Limits(
 # map.
 PACK_DEPTH_MAX = 128
 
-# For reading our own servers' records: anything they can write (message and row add two levels).
+# The limits for reading our own servers' records. They admit anything that a server can write,
+# including the two nesting levels that the message and the row add.
 RESULTS = Limits(
     message_bytes_max=2**31 - 1,
     depth_max=PACK_DEPTH_MAX + 8,

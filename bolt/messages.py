@@ -1,4 +1,4 @@
-"""Requests and responses, and requests from bytes.
+"""The classes of Bolt's requests and responses, and the decoding of requests.
 
 A request is decoded into one shape for all versions; what differs on the wire (where credentials
 travel, what ROUTE's third field is) ends here. A query's parameters are the exception to
@@ -133,7 +133,7 @@ class Reset:
     tag: ClassVar[RequestTag] = RequestTag.RESET
 
 
-@dataclass(slots=True)  # a frozen one takes four times as long to make
+@dataclass(slots=True)  # not frozen, which would make construction four times slower
 class Run:
     """Run a query. ``parameters`` is a PackStream map, checked but not decoded.
 
@@ -172,8 +172,11 @@ class Rollback:
 
 @dataclass(frozen=True, slots=True)
 class Pull:
-    """Send ``n`` records (-1: all) of result ``qid`` (-1: the auto-commit query's; in an explicit
-    transaction the connection has put the last result's number for -1, unless only peeked at)."""
+    """Send ``n`` records, or all if ``n`` is -1, of the result ``qid``.
+
+    A ``qid`` of -1 means the auto-commit query's result. In an explicit transaction, the connection
+    replaces -1 by the last result's number, except in a request from ``peek``.
+    """
 
     tag: ClassVar[RequestTag] = RequestTag.PULL
     n: int
@@ -232,7 +235,8 @@ Request = (
 class Handshake:
     """The client speaks Bolt. Answer with :class:`HandshakeReply`.
 
-    ``version`` is chosen; None if the client will choose, from the manifest that is the answer.
+    ``version`` is the negotiated version. It is None if the server is to answer with a manifest,
+    from which the client will choose.
     """
 
     version: tuple[int, int] | None
@@ -240,14 +244,14 @@ class Handshake:
 
 @dataclass(frozen=True, slots=True)
 class IgnoredRequest:
-    """A request after a failure, or before a RESET that waits. Answer with :class:`Ignored`."""
+    """A request after a failure, or ahead of a queued RESET. Answer with :class:`Ignored`."""
 
     tag: RequestTag
 
 
 @dataclass(frozen=True, slots=True)
 class InvalidRequest:
-    """A request with a field that it cannot have. Answer with :class:`Failure`."""
+    """A request with an invalid field. Answer with :class:`Failure`."""
 
     tag: RequestTag
     code: str
@@ -311,7 +315,7 @@ class Ignored:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One row, as read; servers write records by the batch (:mod:`bolt.records`)."""
+    """One row that a client has decoded. Servers encode rows in batches (:mod:`bolt.records`)."""
 
     values: list[Any]
 
@@ -321,7 +325,7 @@ Response = HandshakeReply | Success | Failure | Ignored
 
 # --- decoding ----------------------------------------------------------------------------------
 
-# The keys of HELLO's extra that are an authentication token where there is no LOGON.
+# The keys of HELLO's ``extra`` that form the authentication token in versions without LOGON.
 _AUTH_KEYS = ("scheme", "principal", "credentials", "realm", "parameters")
 _TAGS = {tag.value: tag for tag in RequestTag}
 # Drivers send the same few messages around every query, and these mean the same in all versions.
@@ -345,7 +349,7 @@ _RUN_BEGINS = bytes((0xB3, RequestTag.RUN))  # a structure of three fields
 
 
 def request_tag(body: bytes, protocol: Protocol) -> RequestTag:
-    """The kind of request in a message. ``UnknownRequestError`` if the version has none such."""
+    """Return a message's request type. Raises ``UnknownRequestError`` if this version lacks it."""
     if len(body) < 2 or not 0xB0 <= body[0] < 0xC0:
         raise PackStreamError(f"a message must be a structure, but begins with {body[:2].hex(' ')}")
     tag = _TAGS.get(body[1])
@@ -366,7 +370,7 @@ def _exists(tag: RequestTag, protocol: Protocol) -> bool:
 
 
 def decode_request(body: bytes, protocol: Protocol, limits: Limits) -> Request:
-    """Read one message. Raises ``RequestError``, of which ``PackStreamError`` is one."""
+    """Decode one request. Raises ``RequestError``, or its subclass ``PackStreamError``."""
     small = len(body) <= _SMALL_BYTES
     if small and (known := _SMALL.get(body)):
         return known

@@ -1,12 +1,12 @@
 """The statuses and notifications in a result's summary, including whether there were rows.
 
 Up to Bolt 5.4 a client finds ``notifications``, if there are any. From 5.6 on it finds
-``statuses``: always one for the result itself (``00000`` done; ``00001`` done, and nothing was
-asked for; ``02000`` no rows), and one for each notification, in an order of the specification's.
+``statuses``: always one for the result itself (``00000`` done; ``00001`` done, without columns;
+``02000`` no rows), and one for each notification, in an order of the specification's.
 
-A client chooses what it wants to hear of: when it connects, for a transaction, or for a query. Its
-choice is a small number here, since it travels with every request: two bits for the least severity,
-one for each category that is switched off; 0 is everything.
+A client can filter notifications for a connection, a transaction or a query. The filter travels
+with every request, so it is packed into an integer: two bits for the minimum severity, and one bit
+for each disabled category. 0 lets everything pass.
 
 Sources: https://neo4j.com/docs/bolt/current/bolt/message/ (HELLO, BEGIN, RUN),
 https://neo4j.com/docs/status-codes/current/notifications/.
@@ -32,7 +32,7 @@ _RESULTS = (
         "status_description": "note: successful completion - omitted result",
     },
 )
-# No data, warnings, success, information.
+# The order of statuses by their first two characters: no data, warning, success, information.
 _ORDER = ("02", "01", "00", "03")
 
 _SEVERITIES = {"INFORMATION": 0, "WARNING": 1, "OFF": 2}

@@ -32,7 +32,7 @@ __all__ = ["FieldsFunction", "PackTable", "Packer", "list_header", "pack"]
 PackFunction = Callable[[Any, int], bytes]
 # Packs a column of values of one type, or returns None if they must be packed one by one.
 ColumnFunction = Callable[[Sequence[Any], int], list[bytes] | None]
-# A structure's fields, for a type that PackStream does not know.
+# Returns the structure tag and the fields for a value whose type PackStream lacks.
 FieldsFunction = Callable[[Any], tuple[int, tuple[Any, ...]]]
 
 _INT_LOW, _INT_HIGH = -0x80, 0x4000
@@ -150,7 +150,7 @@ def _pack_uuid(value: UUID, _depth: int) -> bytes:
     return b"\xe0" + value.bytes
 
 
-# Keys of maps repeat in every row. The bounds keep the table small whatever queries invent.
+# A cache of encoded map keys, which repeat in every row. Its limits keep it small for any query.
 _KEYS: dict[str, bytes] = {}
 _KEYS_MAX, _KEY_LENGTH_MAX = 4096, 64
 
@@ -186,14 +186,14 @@ def _str_column(values: Sequence[str], _depth: int) -> list[bytes] | None:
     try:
         raws = list(map(str.encode, values))
     except UnicodeEncodeError:
-        return None  # ``_pack_str`` words the error
+        return None  # fall back to ``_pack_str``, which reports the error
     if max(map(len, raws)) >= len(_STRING_HEADERS):
         return [_header(0x80, 0xD0, len(raw)) + raw for raw in raws]
     return list(map(add, map(_STRING_HEADERS.__getitem__, map(len, raws)), raws))
 
 
 def _joined(columns: Iterable[Iterable[bytes]]) -> list[bytes]:
-    """Join the bytes of each row. Columns that repeat one value may be endless."""
+    """Join the bytes of each row. A constant column may be an infinite ``repeat``."""
     return list(map(b"".join, zip(*columns, strict=False)))
 
 
@@ -202,8 +202,11 @@ _NO_SCALARS = ("datetime64", "timedelta64")
 
 
 class PackTable(dict[type, PackFunction]):
-    """Functions by exact type. A subclass of a known type (an IntEnum, NumPy's float64) is
-    entered when it is first met; NumPy's other scalars pack as what their ``item()`` gives."""
+    """Maps each type to the function that packs its values.
+
+    A subclass of a known type (an IntEnum, NumPy's float64) is added on first use. NumPy's other
+    scalars are packed as the result of their ``item()``.
+    """
 
     def __missing__(self, kind: type) -> PackFunction:
         function: PackFunction
@@ -224,8 +227,10 @@ class PackTable(dict[type, PackFunction]):
 
 
 class Packer:
-    """Values to bytes. ``structures`` says, for further types, which tag and fields stand for them,
-    ``substitutes`` which other value is sent in their place.
+    """Encodes values as PackStream.
+
+    ``structures`` maps an additional type to a function that gives a value's tag and fields.
+    ``substitutes`` maps a type to a function that gives another value to send instead.
 
     Holds no state between calls; threads may share one.
     """
@@ -284,7 +289,7 @@ class Packer:
         return packed or [table[type(value)](value, depth) for value in values]
 
     def _names_column(self, values: Sequence[tuple[Any, ...]], depth: int) -> list[bytes] | None:
-        """Pack equal tuples of strings, such as the labels of nodes."""
+        """Pack a column whose rows all have the same tuple of strings, such as node labels."""
         if not _STR.issuperset(map(type, chain.from_iterable(values))) or len(set(values)) > 1:
             return None
         return [self._pack_list(values[0], depth)] * len(values)
@@ -306,7 +311,7 @@ class Packer:
         if len(values) < _ROWS_MIN or depth <= 0:
             return None
         tags, rows = zip(*map(fields_of, values), strict=True)
-        if len(set(tags)) > 1:  # the tag says how many fields there are
+        if len(set(tags)) > 1:  # different tags may have different numbers of fields
             return None
         cells = [self.pack_column(fields, depth - 1) for fields in zip(*rows, strict=True)]
         return _joined([[bytes((0xB0 + len(cells), tags[0]))] * len(values), *cells])

@@ -12,8 +12,8 @@ UUIDs are all that version 2 adds. They are read whatever the version: no client
 sends any.
 
 Reading goes over one whole message held in ``bytes``, so that every check is a comparison with its
-length. A declared size is believed only if that many bytes (elements take at least one each) are
-still there; nothing is allocated by it. Depth and the number of elements are counted against
+length. A declared size is accepted only if that many bytes remain (each element takes at least
+one), and it is never used to allocate memory. Depth and the number of elements are counted against
 :class:`~bolt.limits.Limits`. :func:`skip` makes the same checks as :func:`unpack`, UTF-8 included,
 and builds nothing: the gateway validates parameters which only a server turns into values.
 
@@ -37,7 +37,7 @@ __all__ = ["Structure", "StructureHook", "skip", "unpack", "unpack_message", "un
 
 @dataclass(frozen=True, slots=True)
 class Structure:
-    """A tagged tuple of fields, whose meaning is Bolt's affair. At most 15 fields."""
+    """A tagged tuple of at most 15 fields. Bolt, not PackStream, defines what each tag means."""
 
     tag: int
     fields: tuple[Any, ...]
@@ -45,13 +45,14 @@ class Structure:
 
 # Called with a tag and its fields; makes the value that stands for the structure.
 StructureHook = Callable[[int, list[Any]], Any]
-# Called with the offset and the number of the items of a long list of floats; makes its value.
+# Decodes a long list of floats, given the offset of its first item and the number of items.
 FloatsHook = Callable[[int, int], Any]
 
 _read_u16 = Struct(">H").unpack_from
 _read_u32 = Struct(">I").unpack_from
 
-# For each marker: a function that reads the number at the marker's offset, and their joint length.
+# For each numeric marker: a function that reads the number, given the marker's offset, and the
+# length of marker plus number in bytes.
 _NUMBERS: dict[int, tuple[Callable[..., tuple[Any, ...]], int]] = {
     marker: (Struct(form).unpack_from, Struct(form).size)
     for marker, form in {0xC1: ">xd", 0xC8: ">xb", 0xC9: ">xh", 0xCA: ">xi", 0xCB: ">xq"}.items()
@@ -162,7 +163,8 @@ def unpack_message(
     return tag, fields
 
 
-# The last field of a RUN is nearly always one of a few small maps.
+# A cache of decoded ``extra`` maps. This last field of a RUN is nearly always one of a few small
+# maps.
 _KNOWN_MAPS: dict[bytes, dict[str, Any]] = {}
 _KNOWN_MAPS_MAX, _KNOWN_MAP_BYTES_MAX = 256, 64
 
@@ -186,10 +188,10 @@ def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
         if not 0 <= count < 16:
             return None
         reading = _UnpackState(len(data), limits, None)
-        reading.elements -= 3  # the message's fields
+        reading.elements -= 3  # count the three fields of RUN
         at = _skip_entries(data, stop + 1, count, limits.depth_max - 1, reading)
         last = data[at:]
-        extra: Any = _KNOWN_MAPS.get(last)  # may be anything until it is looked at
+        extra: Any = _KNOWN_MAPS.get(last)  # the type is checked below
         if extra is None:
             extra, end = _unpack(data, at, limits.depth_max - 1, reading)
             if end != len(data) or type(extra) is not dict:
@@ -338,7 +340,8 @@ def _unpack_map(
             start, at = _sized(data, at + 1, marker, reading.end)
         else:
             raise PackStreamError(f"a map key at byte {at} is not a string (marker {marker:02x})")
-        marker = data[at]  # before the key is decoded, which may be cut short
+        # Read first, so that a truncated key raises IndexError and not a decoding error.
+        marker = data[at]
         key = data[start:at].decode()
         if marker in _NUMBERS:
             read, length = _NUMBERS[marker]
@@ -364,7 +367,8 @@ def _unpack_structure(
     return (Structure(tag, tuple(fields)) if hook is None else hook(tag, fields)), at
 
 
-# Length of a value by its marker, where the marker alone tells and there is no content to check.
+# The encoded length of a value, indexed by its marker. It is 0 if the length varies or the content
+# must be checked.
 _FIXED = bytes(
     1
     if marker < 0x80 or marker >= 0xF0 or marker in (0x80, 0xC0, 0xC2, 0xC3)
@@ -413,7 +417,7 @@ def _skip_entries(data: bytes, at: int, count: int, depth: int, reading: _Unpack
     for _ in range(count):
         marker = data[at]
         if marker >> 4 == 8 and data[at + 1 : (stop := at + marker - 0x7F)].isascii():
-            at = stop  # the value's marker is read next, which notices an overshoot
+            at = stop  # if this is past the end, reading the value's marker below fails
         elif marker >> 4 == 8 or marker in _STRINGS:
             at = _skip_string(data, at + 1, marker, end)
         else:

@@ -1,5 +1,4 @@
-"""Messages in bulk: rows to RECORD messages, parameters to values, and the way back for our
-clients.
+"""Encodes rows as RECORD messages, decodes parameters, and decodes responses for our clients.
 
 Records are made where the rows are, by the server that ran the query, and pass through the gateway
 as bytes. Packing goes by columns, since values of a column tend to be of one type, and rows are put
@@ -49,7 +48,7 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
     if a value has no form in PackStream; no bytes exist then.
     """
     if count == 1:
-        # The usual result of a small statement: a column of one value gains nothing from its type.
+        # Small statements usually return one row, for which packing by columns gains nothing.
         row = [column[0] for column in columns if type(column) is list and len(column) == 1]
         if len(row) == len(columns) and not (row and type(row[-1]) is bytes):
             return frame(_RECORD + packer_for(dialect).pack(row, PACK_DEPTH_MAX + 1))
@@ -71,7 +70,7 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
     heads = _heads(len(cells))
     try:
         parts = [heads[len(body)] + body for body in bodies]
-    except IndexError:  # some are long
+    except IndexError:  # a row is too long for the precomputed headers
         return b"".join([frame(head + body) for body in bodies])
     parts.append(b"")
     return _END.join(parts)
@@ -114,7 +113,9 @@ def encode_message(message: Success | Failure | Ignored, dialect: Dialect) -> by
 
 
 def success_prefix(metadata: dict[str, Any], last_key: str, dialect: Dialect) -> bytes:
-    """A SUCCESS, not framed, up to the value of ``last_key``, which follows those of ``metadata``.
+    """Encode an unframed SUCCESS with ``metadata`` and ``last_key``, but without that key's value.
+
+    The caller appends the encoded value.
 
     Raises as ``encode_message`` does.
     """

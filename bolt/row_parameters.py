@@ -25,7 +25,10 @@ __all__ = ["decode_with_rows"]
 
 
 def decode_with_rows(raw: bytes, dialect: Dialect, name: str) -> dict[str, Any]:
-    """Like ``decode_parameters``, but the parameter ``name`` may become a vector of one list."""
+    """Like ``decode_parameters``, but decode a list of rows with embeddings into columns.
+
+    If the parameter ``name`` is such a list, it becomes a ``ListVector`` with that one list.
+    """
     embeddings: list[array[float]] = []
 
     def read_floats(start: int, count: int) -> array[float]:
@@ -44,7 +47,11 @@ def decode_with_rows(raw: bytes, dialect: Dialect, name: str) -> dict[str, Any]:
 
 
 def _row_vector(rows: object, array_count: int) -> MapVector | None:
-    """Convert maps with the same keys to columns; None unless columns of lists take all arrays."""
+    """Convert a list of maps with the same keys to columns, or return None.
+
+    The parameters contain ``array_count`` embeddings as arrays. The conversion succeeds only if all
+    of them end up in columns of lists.
+    """
     if type(rows) is not list or len(rows) < NESTED_ROWS_MIN or set(map(type, rows)) != {dict}:
         return None
     keys = tuple(rows[0])

@@ -66,7 +66,7 @@ class States(Enum):
     INTERRUPTED = "INTERRUPTED"
     DEFUNCT = "DEFUNCT"
 
-    # Members are single objects; Enum's own hash is a Python function, met on every request.
+    # Hash by identity. Enum's own hash is a Python function, and would run for every request.
     __hash__ = object.__hash__
 
 
@@ -96,7 +96,7 @@ _TABLE: Mapping[tuple[States, RequestTag], StateTransition] = MappingProxyType(
         (_S.STREAMING, _R.PULL): StateTransition(_S.READY, _S.FAILED, more=_S.STREAMING),
         (_S.STREAMING, _R.DISCARD): StateTransition(_S.READY, _S.FAILED, more=_S.STREAMING),
         (_S.TX_READY, _R.RUN): StateTransition(_S.TX_STREAMING, _S.FAILED),
-        # There is no open result, which is an error of the request's, as in Neo4j.
+        # No result is open here. As in Neo4j, the request fails, but the connection stays open.
         (_S.TX_READY, _R.PULL): StateTransition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
         (_S.TX_READY, _R.DISCARD): StateTransition(_S.TX_READY, _S.FAILED, more=_S.TX_STREAMING),
         (_S.TX_READY, _R.COMMIT): StateTransition(_S.READY, _S.FAILED),

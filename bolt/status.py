@@ -13,9 +13,9 @@ A driver decides by the code alone what it does next, so the choice of a code is
   DatabaseError, which no driver retries; a retry could do the write twice.
 
 From Bolt 5.7 on a failure has a GQLSTATUS as well: two characters for the condition and three for
-what it is in particular. It tells people and programs more than the code does, but no driver acts
-on it. ``GQL_STATUSES`` has one for each code that we use; where the engine knows openCypher's name
-of an error, that has a status of its own, which becomes the *cause* of the general one.
+the subcondition. It tells people and programs more than the code does, but no driver acts on it.
+``GQL_STATUSES`` has one for each code that we use; where the engine knows openCypher's name of an
+error, that has a status of its own, which becomes the *cause* of the general one.
 
 Source: Neo4j status codes, https://neo4j.com/docs/status-codes/current/, and the rules which the
 official drivers share for retries.
@@ -86,7 +86,7 @@ TOKEN_EXPIRED = "Neo.ClientError.Security.TokenExpired"  # noqa: S105  # drivers
 CREDENTIALS_EXPIRED = "Neo.ClientError.Security.CredentialsExpired"
 AUTHENTICATION_RATE_LIMIT = "Neo.ClientError.Security.AuthenticationRateLimit"
 
-# Where: leadership, availability, databases
+# Leadership, availability and databases
 NOT_A_LEADER = "Neo.ClientError.Cluster.NotALeader"
 FORBIDDEN_ON_READ_ONLY_DATABASE = "Neo.ClientError.General.ForbiddenOnReadOnlyDatabase"
 LEADER_SWITCH = "Neo.TransientError.Transaction.LeaderSwitch"
@@ -246,7 +246,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     UNKNOWN_ERROR: _UNEXPECTED,
 }
 
-# openCypher's names of errors, where a GQLSTATUS says the same.
+# The GQLSTATUS and its description for each of openCypher's error names that has an equivalent.
 _CAUSES: dict[str, tuple[str, str]] = {
     "ColumnNameConflict": ("42N38", "duplicate return item name"),
     "CreatingVarLength": ("42I41", "invalid use of variable length relationship"),
@@ -269,7 +269,7 @@ _CAUSES: dict[str, tuple[str, str]] = {
 }
 
 
-# How the message of an arithmetic error begins, which has one code for all.
+# All arithmetic errors share one Neo4j code, so the start of the message selects the GQLSTATUS.
 _ARITHMETIC: dict[str, tuple[str, str]] = {
     "/ by zero": ("22012", "division by zero"),
     "integer overflow": ("22003", "numeric value out of range"),

@@ -38,16 +38,16 @@ class Dialect(NamedTuple):
     # A result ends with ``statuses``, which are GQL status objects; otherwise, if there is anything
     # to notify of, with ``notifications``.
     statuses: bool = False
-    # FAILURE has a GQLSTATUS and what belongs to it beside the Neo4j code.
+    # FAILURE has a GQLSTATUS with its related fields, besides the Neo4j code.
     gql_failures: bool = False
     # The first SUCCESS of a transaction names its database.
     home_database: bool = False
-    # Vectors are structures with tag 0x56, and a type that the client may not know is one with tag
-    # 0x3F; otherwise a map takes the place of such a value.
+    # Vectors are sent as structures with tag 0x56, and types that the client lacks with tag 0x3F.
+    # Without this flag, a placeholder map is sent for both.
     vectors: bool = False
     # PackStream 2, which has UUIDs.
     uuids: bool = False
-    # Rows may come by columns (``columns.py``). No version has it: Rayft's own handle asks for it.
+    # Results may be sent by columns (``columns.py``). This is an extension for Rayft's own handle.
     columns: bool = False
 
 
@@ -56,7 +56,7 @@ class Protocol:
     """One version of Bolt."""
 
     version: tuple[int, int]
-    # Authentication is LOGON's; before, it was part of HELLO.
+    # Credentials are sent in LOGON. Older versions send them in HELLO.
     logon: bool
     # TELEMETRY exists.
     telemetry: bool
@@ -69,7 +69,7 @@ class Protocol:
     # An empty chunk may be sent while a client waits. The specification allows it from 4.1 on, but
     # Memgraph's C client, which speaks 4.x, takes it for an empty message.
     keep_alive: bool
-    # Structures and answers before any patch.
+    # The encoding of values and responses, unless HELLO negotiates a patch.
     dialect: Dialect
 
 
@@ -102,5 +102,5 @@ _TABLE = (
 
 PROTOCOLS: Mapping[tuple[int, int], Protocol] = MappingProxyType({p.version: p for p in _TABLE})
 
-# Best first.
+# All supported versions, the most preferred first.
 PREFERENCE: tuple[tuple[int, int], ...] = tuple(PROTOCOLS)

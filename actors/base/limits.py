@@ -123,8 +123,9 @@ SERIAL_TRIGGER_SECONDS_MAX = 2.0
 # server has the backlog in memory, and writes it with each checkpoint.
 TRIGGER_BACKLOG_MAX = 10_000
 TRIGGER_BACKLOG_BYTES_MAX = 64 * 2**20
-# While trigger runs wait for a user, further runs are dropped once the backlogs exceed
-# ``memoryLimit`` divided by this number. The rest is left for writes, which must continue.
+# While a trigger cannot run because its user is missing, new runs are dropped once the database's
+# trigger backlogs exceed ``memoryLimit`` divided by this number. The rest of the memory is left for
+# writes, which must continue.
 AWAITED_BACKLOG_PARTS = 4
 # How long ``status`` reports that a trigger has dropped a run or has run too long.
 FAILURE_SHOWN_SECONDS = 600.0

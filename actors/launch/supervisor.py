@@ -247,7 +247,7 @@ class Supervisor:
                 self._start_wanted(leader[0])
 
     def wait_for_leader(self, seconds: float) -> tuple[int, int]:
-        """(leader, term) as a gateway of ours knows it; (0, term) if there is none in time."""
+        """Wait until a gateway knows a leader, and return (leader, term); (0, 0) on timeout."""
         deadline = time.monotonic() + seconds
         while True:
             known = self._leadership()

@@ -17,10 +17,9 @@
 
 A message goes out in the oldest version that can say it, so that servers of version 1 understand
 all but a transfer of leadership (TimeoutNow, and a VoteRequest whose ``transfer`` is set) and
-questions for a lease.
-Indexes of entries are not sent: they follow ``previous_index``. There is no checksum, because
-the transport has one. Decoding reads nothing twice, never recurses, and allocates in proportion
-to the bytes that are there, never to a length that they declare.
+requests for a lease. Indexes of entries are not sent: they follow ``previous_index``. There is no
+checksum, because the transport has one. Decoding reads nothing twice, never recurses, and allocates
+in proportion to the bytes that are there, never to a length that they declare.
 """
 
 from __future__ import annotations
@@ -53,7 +52,7 @@ __all__ = ["WIRE_VERSION", "CodecError", "decode", "encode"]
 # The newest version; all from 1 on are read.
 WIRE_VERSION = 3
 
-# On the wire a type is its place in this tuple: append only.
+# A message's type number on the wire is its index in this tuple, so only append to it.
 _TYPES = PEER_MESSAGE_TYPES
 _NUMBERS = {kind: number for number, kind in enumerate(_TYPES)}
 _TYPES_OF_VERSION_1 = 10

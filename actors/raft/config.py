@@ -39,48 +39,54 @@ class CoreConfig:
     election_timeout_max_ms: int = 1000
     # A leader sends heartbeats at least this often.
     heartbeat_interval_ms: int = 100
-    # How long a new commit index waits to piggyback on entries, if a proposal announces more.
+    # How long the leader delays a new commit index so that it can piggyback on the next Append.
+    # This applies only if the last proposal had ``more_follows`` set.
     commit_delay_ms: int = 10
-    # Entries in one Append: bytes (a single larger entry still travels alone) and number.
+    # The limits on one Append, in bytes and in entries. An entry above the byte limit is sent
+    # alone.
     append_bytes_max: int = 256 * _KIB
     append_entries_max: int = 1024
-    # Appends sent to one peer and not yet answered: messages and bytes.
+    # The limits on unanswered Appends to one peer, in messages and in bytes.
     inflight_messages_max: int = 16
     inflight_bytes_max: int = 4 * _MIB
     # With this many Appends in flight, new entries are batched, unless the last Append was half
     # full. 0 disables the batching.
     inflight_messages_gathering: int = 0
-    # Bytes in a leader's log after its commit index; proposals beyond are refused.
+    # The size limit of a leader's uncommitted entries. Proposals beyond it are refused.
     uncommitted_bytes_max: int = 64 * _MIB
-    # Bytes of committed entries in one Ready, and bytes handed out and not yet applied.
+    # The size limits of the committed entries in one Ready, and of all entries that were handed out
+    # and are not applied yet.
     committed_bytes_max: int = 4 * _MIB
     unapplied_bytes_max: int = 16 * _MIB
-    # Linearizable reads waiting for a leader's confirmation; more fail at once.
+    # The limit on linearizable reads that wait for confirmation. Further ones fail at once.
     pending_reads_max: int = 16_384
     # The lease that followers grant the leader with each read round (``lease.py``); 0 for none.
     read_lease_ms: int = 0
-    # Heartbeat rounds for reads under way at once; reads beyond wait for the next round.
+    # The limit on concurrent heartbeat rounds that confirm reads. Later reads wait for the next
+    # round.
     read_rounds_max: int = 2
     # A learner that lacks no more entries than this (nor more than inflight_bytes_max bytes) has
     # caught up and may vote.
     caught_up_entries_max: int = 64
-    # Data bytes in one SnapshotChunk, and when an unanswered one is sent again.
+    # The data bytes in one SnapshotChunk, and the timeout after which an unanswered one is resent.
     snapshot_chunk_bytes: int = 256 * _KIB
     snapshot_retry_ms: int = 1000
     # The chunk size doubles, up to three times, whenever this many bytes were acknowledged
     # promptly.
     snapshot_doubling_bytes: int = 8 * _MIB
-    # A leader whose disk answers nothing for longer steps down.
+    # A leader steps down if a disk write takes longer than this.
     persist_stall_max_ms: int = 10_000
     # Ask whether an election could be won before raising the term (dissertation, 9.6).
     pre_vote: bool = True
-    # After a start, ask for pre-votes at once and often: all servers may have been away.
+    # After a start, request pre-votes early and often, since the whole cluster may have been down.
     hurries_at_start: bool = False
-    # No other server of the cluster runs: there is no leader to wait for, and no promise to keep.
+    # No other server of the cluster runs, so a starting server need not wait for a leader, or for
+    # an earlier read lease to expire.
     alone: bool = False
     # Stand for election. Off for a server that votes and keeps its log but has no state to serve.
     campaign: bool = True
-    # This server has no state: it leads only to bring the others up to date (``handover.py``).
+    # This server has no state machine. It leads only to bring the others up to date
+    # (``handover.py``).
     witness: bool = False
     # Leaders without a majority step down; followers of a live leader ignore vote requests
     # (dissertation, 6.2 and 4.2.3).

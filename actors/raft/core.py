@@ -7,8 +7,8 @@ No clock, no randomness, no input or output of its own: time comes with ``Tick``
 ``advance_clock``, randomness from the object given, and the effects are a value (``ready.py``). The
 same messages in the same order give the same Readys, which is what makes simulation possible.
 
-``step`` never fails for anything that a peer can send; impossible messages are dropped and
-counted. It raises AssertionError if the own server breaks its part, for example by confirming a
+``step`` never fails for anything that a peer can send; impossible messages are dropped and counted.
+It raises AssertionError if the local server violates its contract, for example by confirming a
 write that was never handed out: carrying on would risk the data.
 """
 
@@ -231,9 +231,9 @@ class RaftCore:
         return self._state.log.commit_index
 
     def leased_index(self, now_ms: int) -> int:
-        """The read index for a read asked before ``now_ms``, if this leader has a lease.
+        """The read index for a read that arrived before ``now_ms``, if this leader has a lease.
 
-        -1: ``ReadIndex`` will tell, because this server has no lease. For any thread.
+        Returns -1 without a lease, and the caller must then use ``ReadIndex``. Thread-safe.
         """
         leadership = self._state.leadership
         commit_index = self._state.log.commit_index
@@ -245,7 +245,7 @@ class RaftCore:
 
     @property
     def lease_until_ms(self) -> float:
-        """Until when ``leased_index`` is the present commit index, unless a later step ends it."""
+        """The time at which this leader's read lease expires. A later step may end it earlier."""
         state, leadership = self._state, self._state.leadership
         if leadership is None or state.log.commit_index < leadership.lease_start:
             return 0
@@ -348,7 +348,7 @@ def _answer_old_term(state: State, message: PeerMessage) -> None:
 def _enter_term(state: State, message: PeerMessage) -> bool:
     """Handle a message of a later term (paper, 5.1). Return False to ignore it.
 
-    A request for votes that the leader itself wanted is not ignored by those who hear a leader.
+    A vote request for a leadership transfer is handled even if the current leader is alive.
     """
     match message:
         case PreVoteRequest():

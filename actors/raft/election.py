@@ -5,7 +5,7 @@ then raises its term and asks for votes. Its requests leave, and its own vote co
 term and vote are on its disk: otherwise a crash in between would let it campaign twice in one
 term, the second time with a shorter log and the first time's votes.
 
-Who votes is what the newest membership in the own log says. Servers answer requests of anyone: a
+The newest membership in a server's own log defines the voters. Servers answer requests of anyone: a
 candidate may know a newer membership than they do (dissertation, 4.2.2).
 
 A server that has lost entries to damage may have acknowledged them. It knows how far its log can
@@ -42,7 +42,7 @@ __all__ = [
 
 
 def _may_campaign(state: State) -> bool:
-    """Whether this server has a vote, or could still be needed because it had one.
+    """Whether this server may stand for election: as a voter, or until its removal is committed.
 
     While its removal is not committed, it may be the only server left with a log that others
     accept (dissertation, 4.2.2): it asks for votes, but does not count its own.
@@ -63,11 +63,13 @@ UNAPPLIED_MAX = 1000
 
 
 def _should_stand_back(state: State) -> bool:
-    """Whether another server should have the first chance, once for each leader that is lost.
+    """Whether to skip one election timeout, so that a better candidate can go first.
+
+    A server does that at most once after each loss of a leader.
 
     A server that was just started may have all of the log and seconds of work to apply it: as a
-    leader it would serve nobody until then. A witness never would. It is needed as leader only if
-    it has entries that the others lack; it learns that from their pre-votes.
+    leader it would serve nobody until then. A witness could never serve clients. It is needed as
+    leader only if it has entries that the others lack; it learns that from their pre-votes.
     """
     log = state.log
     is_busy = log.commit_index - log.applied_index > UNAPPLIED_MAX
@@ -80,7 +82,7 @@ def _should_stand_back(state: State) -> bool:
 def campaign(state: State) -> None:
     """Start an election, with a pre-vote if enabled, because the time-out has passed."""
     if state.installing is not None:
-        # The log is about to be replaced by a snapshot; nothing to offer until then.
+        # Do not campaign while a snapshot is about to replace the log.
         state.reset_election_deadline()
         return
     if not _may_campaign(state):
@@ -147,7 +149,7 @@ def _count_vote(state: State, voter: int, *, granted: bool) -> None:
 def in_lease(state: State) -> bool:
     """Whether a live leader makes requests for votes pointless (dissertation, 4.2.3).
 
-    Or one that may have died, as long as it was promised that nobody else would be elected.
+    Also true while this server's promise for a read lease lasts, even if the leader has died.
     """
     if lease.is_promised(state):
         return True
@@ -162,16 +164,17 @@ def in_lease(state: State) -> bool:
     return state.now_ms - contact_ms < state.config.election_timeout_min_ms
 
 
-# Short time-outs after a leader's death. The first candidate may ask before its peers have heard
-# the news, and votes may split; pre-votes cost nothing, so asking again soon is cheap.
+# The number of shortened election timeouts after a leader is known to have died. The first
+# candidate may ask before its peers have heard the news, and votes may split; pre-votes cost
+# nothing, so asking again soon is cheap.
 _HURRIED_CAMPAIGNS = 8
 
 
 def leader_down(state: State, peer: int) -> None:
     """The process of ``peer`` has ended: if it led, campaign soon, and again soon if that fails.
 
-    The delay grows with this server's place among the survivors, so that one of them is first. A
-    false report costs an election at most.
+    The delay grows with the number of surviving voters that have a lower id, so that they do not
+    all campaign at once. A false report costs an election at most.
     """
     if peer != state.leader:
         return
@@ -184,7 +187,10 @@ def leader_down(state: State, peer: int) -> None:
 
 
 def _campaign_soon(state: State, delay_ms: int = 0) -> None:
-    """Let the election time-out end after ``delay_ms`` and a moment, if it would end later."""
+    """Bring the election deadline forward to ``delay_ms`` plus a random jitter from now.
+
+    If a read lease was promised, the delay counts from the end of that promise.
+    """
     free_ms = max(state.now_ms, state.promised_until_ms)
     state.election_deadline_ms = min(
         state.election_deadline_ms, free_ms + delay_ms + _moment_ms(state)
@@ -217,12 +223,12 @@ def _is_electable(state: State, request: PreVoteRequest | VoteRequest) -> bool:
 def handle_pre_vote_request(state: State, message: PreVoteRequest) -> None:
     """Answer whether this server would grant the vote. The answer is not binding.
 
-    Whoever says yes then leaves the other a heartbeat interval to ask for the vote itself, and of
-    two that ask one another at once the one with the higher id stands back. Otherwise servers that
-    miss their leader within a message's time would split their votes.
+    A server that grants a pre-vote waits one heartbeat interval, so that the candidate can request
+    the real vote. If two servers ask each other at once, the one with the higher id yields.
+    Otherwise, servers that time out almost together would split the vote.
 
-    Whoever says no because its own log is newer campaigns itself: its own request may have come
-    while the other still trusted the leader, and the other cannot win.
+    A server that refuses because its log is newer campaigns soon itself. The candidate cannot win,
+    and may have ignored this server's earlier request while it still trusted the old leader.
     """
     granted = message.term > state.term and _is_electable(state, message)
     term = message.term if granted else state.term

@@ -1,7 +1,7 @@
 """What a follower does with a leader's messages (paper, 5.3 and 7).
 
 By the time these functions run, the message's term is this server's term, and the sender is its
-leader. Answers that promise something, and refusals as well, wait for the disk.
+leader. Acknowledgements and rejections are sent only after pending writes are durable.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def answer_old_leader(state: State, sender: int) -> None:
 
 
 def heard_leader(state: State, sender: int) -> bool:
-    """Note a message of this term's leader; False if there cannot be such a leader."""
+    """Record contact with this term's leader. Returns False if another server leads this term."""
     if state.role is Role.LEADER or state.leader not in (0, sender):
         state.drop()
         return False
@@ -134,7 +134,7 @@ def _first_missing(log: RaftLog, entries: tuple[Entry, ...]) -> int:
 
 
 def _reply_success(state: State, index: int) -> None:
-    """Acknowledge; successive acknowledgements in one Ready travel as the highest of them."""
+    """Acknowledge entries up to ``index``. Consecutive acknowledgements in one Ready are merged."""
     waiting = state.after_persist
     if waiting:
         last = waiting[-1]

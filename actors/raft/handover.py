@@ -1,15 +1,14 @@
 """Handing leadership over (dissertation, 3.10): before a clean stop, on request, after removal.
 
-The leader takes no more proposals, waits until its chosen successor has the whole log, and tells
-it to campaign at once (TimeoutNow); ``election.py`` has the receiver's part. The request for
-votes says that the leader wants it, so that nobody's lease stands in its way, and the old leader
-steps down because of the higher term. If nothing comes of it within an election time-out, the
-leader goes on as before; a message that arrives later than that finds another log end and asks
-for nothing.
+The leader takes no more proposals, waits until its chosen successor has the whole log, and tells it
+to campaign at once (TimeoutNow); ``election.py`` has the receiver's part. The request for votes
+says that the leader wants it, so that nobody's lease stands in its way, and the old leader steps
+down because of the higher term. If nothing comes of it within an election time-out, the leader goes
+on as before; a delayed TimeoutNow is ignored if the receiver's log has grown since.
 
 A witness has no state to serve from. It leads only when the others lack entries that it has, and
-asks the first that has them all to take over (``relinquish``). It takes no proposals, so it needs
-no time-out for that.
+hands over to the first follower that has caught up (``relinquish``). It takes no proposals, so it
+needs no time-out for that.
 
 A leader that has been voted out of the membership leaves: it steps down as soon as it has told
 its successor, and at the end of the time-out in any case.

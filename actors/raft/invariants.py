@@ -1,7 +1,7 @@
 """What must hold in every core after every step; tests call ``check`` after each event.
 
-The cheap ones are asserted where the state changes as well, in ``log.py`` above all. These here
-read the whole log and are for tests and for simulation.
+Cheap invariants are also asserted where the state changes, mostly in ``log.py``. The checks here
+read the whole log, and are meant for tests and simulation.
 """
 
 from __future__ import annotations

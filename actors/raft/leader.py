@@ -1,6 +1,6 @@
 """What a leader does: heartbeats, replication, commitment, reads (paper, 5.3 and 5.4).
 
-Steps only note what happened. Sending is decided once for each Ready, in ``prepare``: so many
+Steps only note what happened. Sending is decided once for each Ready, in ``prepare``. Thus several
 proposals become one Append for each follower, and an Append carries the newest commit index.
 """
 
@@ -71,8 +71,10 @@ _lease_until_ms = attrgetter("lease_until_ms")
 
 
 def _reached(state: State, leadership: Leadership, own: int, of: Callable[[Progress], int]) -> int:
-    """What a majority of the voters has reached; ``own`` is this leader's value, which counts only
-    if it votes itself (dissertation, 4.2.2)."""
+    """The highest value of ``of(progress)`` that a majority of the voters has reached.
+
+    ``own`` is the leader's value, which counts only if the leader is a voter (dissertation, 4.2.2).
+    """
     progress, this = leadership.progress, state.id
     return majority_value(
         [own if voter == this else of(progress[voter]) for voter in state.log.membership.voters]
@@ -84,7 +86,10 @@ def _contact_ms(progress: Progress) -> int:
 
 
 def quorum_contact_ms(state: State) -> int:
-    """When a majority, this leader included, had last been heard or vouched for."""
+    """The last time at which this leader was in contact with a majority, itself included.
+
+    A stalled follower counts if its host has reported that it is alive (``stalls.py``).
+    """
     assert state.leadership is not None
     return _reached(state, state.leadership, state.now_ms, _contact_ms)
 
@@ -114,7 +119,7 @@ def tick(state: State, leadership: Leadership) -> None:
     membership_changes.forget_removed(state, leadership)
     for progress in leadership.progress.values():
         transfers.expire(progress, now_ms)
-    # Rounds under way may be lost permanently: fresh reads need not wait behind them.
+    # Allow one more read round, because the rounds in flight may have been lost.
     _start_reads(state, leadership, rounds_max=leadership.reads.rounds + 1)
     _broadcast_heartbeats(state, leadership)
 
@@ -194,7 +199,7 @@ def _heard(state: State, peer: int) -> Progress | None:
 
 
 def handle_append_reply(state: State, message: AppendReply) -> None:
-    """Move a follower forward, or back to where the logs may match."""
+    """Advance a follower's progress on success, or back up to where the logs may match."""
     progress = _heard(state, message.sender)
     if progress is None:
         return
@@ -264,7 +269,7 @@ def handle_unreachable(state: State, peer: int) -> None:
 
 
 def handle_read_index(state: State, message: ReadIndex) -> None:
-    """Queue a read; it fails at once where nobody can confirm it."""
+    """Queue a read for confirmation. It fails at once on a non-leader, or if the queue is full."""
     leadership = state.leadership
     if leadership is None or leadership.reads.pending >= state.config.pending_reads_max:
         state.reads_failed.append(message.token)
@@ -283,9 +288,10 @@ def handle_read_index(state: State, message: ReadIndex) -> None:
 def _is_confirmed_by(state: State, leadership: Leadership, witness: int) -> bool:
     """Whether a follower's request for a read index confirms the leadership by itself.
 
-    When the witness asked, it had voted in no later term, and nor has this leader. If the two are a
-    majority, nobody led a later term by then, so this leader's commit index covers all that had
-    been acknowledged. It says nothing of reads that others asked for since.
+    ``witness`` is the follower that asks, and has nothing to do with the witness role. When it
+    asked, it had not voted in a later term, and neither has this leader. If the two are a majority,
+    no later term had a leader by then, so this leader's commit index covers all acknowledged
+    writes. This confirms only that follower's read, and not later reads of others.
     """
     return (
         witness != 0
@@ -295,8 +301,11 @@ def _is_confirmed_by(state: State, leadership: Leadership, witness: int) -> bool
 
 
 def _start_reads(state: State, leadership: Leadership, rounds_max: int) -> bool:
-    """Give fresh reads an index and a context. Not before this term's own first commit: until
-    then the leader does not know what is committed (dissertation, 6.4, step 1)."""
+    """Start a heartbeat round for the queued reads, and return whether one was started.
+
+    No round starts before this term's first entry is committed. Until then, the leader does not
+    know the true commit index (dissertation, 6.4, step 1).
+    """
     reads = leadership.reads
     if (
         not reads.has_fresh
@@ -357,7 +366,7 @@ def prepare(state: State, leadership: Leadership) -> None:
 
 
 def _send_commit(state: State, leadership: Leadership, lacking: list[Progress]) -> None:
-    """Tell the commit index to those who have the entries, unless an Append is expected to."""
+    """Send the commit index to the ``lacking`` followers, unless an Append will soon carry it."""
     deadline_ms = leadership.commit_deadline_ms or state.now_ms + state.config.commit_delay_ms
     may_wait = leadership.stream_end == state.log.last_index
     leadership.commit_deadline_ms = 0

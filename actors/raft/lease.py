@@ -1,9 +1,9 @@
-"""A leader's lease: for some milliseconds after a round of reads, further reads need no round.
+"""Leader leases: after a heartbeat round has confirmed reads, later reads briefly need no round.
 
-Who answers such a round promises to vote for nobody else, itself included, for ``read_lease_ms``.
-While promises of a majority last, no other leader can be elected, so this one's commit index covers
-all that has been acknowledged. Only reads make the leader ask for promises: without them, a leader
-that has died is replaced as soon as without leases.
+A follower that answers such a round promises to vote for nobody else, itself included, for
+``read_lease_ms``. While promises of a majority last, no other leader can be elected, so this one's
+commit index covers all that has been acknowledged. Only reads make the leader ask for promises:
+without them, a leader that has died is replaced as soon as without leases.
 
 Clocks need not agree, but they must run about equally fast. The leader counts from before it asked
 and uses three quarters of what was promised; the follower counts from when it was asked. So reads
@@ -35,7 +35,7 @@ __all__ = [
     "wanted_ms",
 ]
 
-# Times are cut to whole milliseconds, at either end.
+# A safety margin, because leader and follower both truncate times to whole milliseconds.
 _ROUNDING_MS = 2
 
 
@@ -45,7 +45,7 @@ _ROUNDING_MS = 2
 def wanted_ms(state: State, leadership: Leadership) -> int:
     """The lease duration that a read round requests from followers; 0 for none.
 
-    A witness is about to hand over for as long as it leads.
+    A witness requests no lease, since it hands leadership over as soon as it can.
     """
     if leadership.handover is not None or state.is_witness:
         return 0
@@ -68,13 +68,13 @@ def granted(leadership: Leadership, progress: Progress, message: HeartbeatReply)
 def holds(leadership: Leadership, now_ms: int, commit_index: int) -> bool:
     """Whether the lease lets a read from before ``now_ms`` skip the heartbeat round.
 
-    For any thread: then ``commit_index`` must have been read after the clock.
+    Any thread may call this, provided that it reads the clock first and ``commit_index`` second.
     """
     return now_ms < leadership.lease_until_ms and commit_index >= leadership.lease_start
 
 
 def is_endless(state: State) -> bool:
-    """Whether a leader needs no promises: it is the only voter, so nobody else can be elected."""
+    """Whether the lease never expires, because the leader is the only voter."""
     return bool(state.config.read_lease_ms or state.config.alone) and not state.other_voters
 
 

@@ -11,14 +11,14 @@
 
     base <= snapshot <= applied <= delivered <= commit <= last,  persisted <= written <= last
 
-Two structures spare every scan: cumulative sizes, so that a slice of so many bytes is a binary
-search, and the runs of equal terms, so that looking for where two logs part is one as well.
-Committed entries are delivered only once they are persisted here too: then a snapshot of the
-state machine never runs ahead of the stored log.
+Two structures replace scans by binary searches: cumulative sizes find a slice with a given number
+of bytes, and the runs of equal terms find where two logs diverge. Committed entries are delivered
+only once they are persisted here too: then a snapshot of the state machine never runs ahead of the
+stored log.
 
 The log also knows the membership in force: the newest one in it, be it committed or not, else the
-one of the snapshot that it follows, else the one that the cluster began with. Since it is kept
-here, where entries come and go, nothing can be appended, truncated, compacted or reset without it.
+one of the snapshot that it follows, else the one that the cluster began with. Keeping it here
+ensures that every append, truncation, compaction and reset updates it.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ _CONFIG = int(EntryKind.CONFIG)
 class Configuration(NamedTuple):
     """A membership and the index from which on it is in force.
 
-    That of a snapshot counts from the snapshot's end, which is no earlier than its entry. Index 0:
-    the membership that the cluster began with, which is in nobody's log.
+    A snapshot's membership has the snapshot's last index, which is not before its CONFIG entry. The
+    cluster's initial membership has the index 0, and is in no log.
     """
 
     index: int  # type: ignore[assignment]  # hides tuple.index
@@ -125,7 +125,7 @@ class RaftLog:
 
     @property
     def first_index(self) -> int:
-        """Index of the first entry that is still here, or would be."""
+        """The index of the first entry that is not compacted, even if it does not exist yet."""
         return self.base_index + 1
 
     def term_at(self, index: int) -> int:
@@ -143,7 +143,7 @@ class RaftLog:
         return self._entries[index - self.base_index - 1]
 
     def slice(self, first: int, last: int, bytes_max: int, entries_max: int) -> tuple[Entry, ...]:
-        """Entries from ``first``, not beyond ``last``, within both limits but at least one."""
+        """Return entries from ``first`` up to ``last``, within both limits, but at least one."""
         assert self.base_index < first <= last <= self.last_index, (first, last)
         position = first - self.base_index - 1
         limit = self._offset(first - 1) + bytes_max
@@ -165,9 +165,9 @@ class RaftLog:
         return self._ends[position - 1] if position > 0 else self._base_offset
 
     def find_conflict_by_term(self, index: int, term: int) -> SnapshotMark:
-        """The last place at or before ``index`` whose term is at most ``term``.
+        """Find the last entry at or before ``index`` whose term is at most ``term``.
 
-        Where that lies before the compacted part's end, its index is given with term 0.
+        If that entry was compacted, the result has the term 0.
         """
         index = min(index, self.last_index)
         if index < self.base_index:
@@ -316,7 +316,7 @@ class RaftLog:
     def reset(self, mark: SnapshotMark, membership: Membership | None = None) -> None:
         """Empty the log, so that it continues after a newly installed snapshot.
 
-        A snapshot that brings none cannot take back one that was committed before its end.
+        If the snapshot has no membership, the last committed one stays in force.
         """
         assert mark.index > self.commit_index, (mark, self.commit_index)
         known = self.configuration_at(self.commit_index)

@@ -38,7 +38,8 @@ __all__ = [
     "Membership",
 ]
 
-# Learners cost the leader a stream each; more of them belong behind other learners.
+# Each learner costs the leader a replication stream. More learners than this should replicate from
+# other learners.
 MEMBERS_MAX = 32
 ADDRESS_BYTES_MAX = 255
 SERVER_ID_MAX = (1 << 32) - 1
@@ -64,8 +65,8 @@ class MemberRole(IntEnum):
 class MemberEntry:
     """One member. ``address`` is opaque text for the layers above.
 
-    ``replaces``: the member that is to go once this one, which begins as JOINING, is a voter; 0
-    if none, and again as soon as that member has gone.
+    ``replaces`` is the id of the member that is to be removed once this JOINING member is a voter.
+    It is 0 if there is none, or once that member has been removed.
     """
 
     server_id: int

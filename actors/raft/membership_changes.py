@@ -46,7 +46,7 @@ from rayft.actors.raft.state import Leadership, State
 __all__ = ["drive", "forget_removed", "handle_change", "is_live", "sync_members"]
 
 
-# On request
+# Changes that a caller requests
 
 
 def handle_change(state: State, message: ChangeMembership) -> None:
@@ -127,7 +127,7 @@ def _added(membership: Membership, change: AddMember) -> Membership | RefusalRea
     if len(membership.members) >= MEMBERS_MAX:
         return RefusalReason.TOO_MANY
     if change.witness and set(membership.witnesses) - {change.replaces}:
-        return RefusalReason.WITNESS  # a second one would only cost availability
+        return RefusalReason.WITNESS  # a second witness would only reduce availability
     member = MemberEntry(
         change.server_id, change.role, change.address, change.replaces, change.witness
     )
@@ -197,11 +197,11 @@ def _promoted(
     return _if_votable(state, leadership, changed)
 
 
-# What a leader knows of the members
+# The leader's view of the members
 
 
 def is_live(state: State, leadership: Leadership, server_id: int) -> bool:
-    """Whether that member is this leader, or answers it and takes what it sends."""
+    """Whether a member is the leader itself, or has answered recently and is not being probed."""
     if server_id == state.id:
         return True
     progress = leadership.progress[server_id]
@@ -210,8 +210,10 @@ def is_live(state: State, leadership: Leadership, server_id: int) -> bool:
 
 
 def _has_caught_up(state: State, progress: Progress) -> bool:
-    """Whether it follows closely enough that a majority may wait for it. Entries pipelined count
-    as missing; those of a working follower are few."""
+    """Whether a follower lags so little that it can vote without delaying commits.
+
+    Entries in flight count as missing, but a healthy follower has few of them.
+    """
     log, config, match = state.log, state.config, progress.match_index
     return (
         progress.state is ProgressState.REPLICATE
@@ -222,9 +224,9 @@ def _has_caught_up(state: State, progress: Progress) -> bool:
 
 
 def sync_members(state: State, leadership: Leadership) -> None:
-    """Keep a Progress for each other member, now that the membership may be another one.
+    """Update the leader's Progress records after a change of membership or leader.
 
-    Removed servers stay until they have had a chance to hear of it: see ``forget_removed``.
+    Removed servers are kept until they could learn of their removal: see ``forget_removed``.
     """
     progress, log = leadership.progress, state.log
     members = set(state.peers)
@@ -235,7 +237,7 @@ def sync_members(state: State, leadership: Leadership) -> None:
     for peer in progress:
         if peer not in members:
             leadership.removed.setdefault(peer, 0)
-        else:  # it may have been added again
+        else:  # a removed server may have been added again
             leadership.removed.pop(peer, None)
     leadership.errands = state.id not in state.membership.voters or any(
         member.role is MemberRole.JOINING or member.replaces for member in state.membership.members
@@ -247,7 +249,7 @@ def sync_members(state: State, leadership: Leadership) -> None:
 def forget_removed(state: State, leadership: Leadership) -> None:
     """Stop sending to servers whose removal has been committed for an election time-out.
 
-    One that has heard of its removal can end; one that has not would ask for votes in vain.
+    The delay lets a server learn of its removal and exit. Otherwise it would keep requesting votes.
     """
     log = state.log
     if log.configuration.index > log.commit_index:
@@ -259,12 +261,15 @@ def forget_removed(state: State, leadership: Leadership) -> None:
             del leadership.removed[peer], leadership.progress[peer]
 
 
-# By itself
+# Changes that the leader makes by itself
 
 
 def drive(state: State, leadership: Leadership) -> None:
-    """Do what the membership asks for next: promote who has caught up, remove who is replaced, and
-    hand over if this server itself has no vote any more."""
+    """Take the next automatic membership step.
+
+    That promotes a joining server that has caught up, removes a replaced server, or hands
+    leadership over if this leader is no longer a voter.
+    """
     log = state.log
     configuration = log.configuration
     if configuration.index > log.commit_index or leadership.handover is not None:
@@ -286,8 +291,9 @@ def _errand(
 ) -> Membership | RefusalReason | None:
     """The next membership step for one member, if any, or the reason why it must wait.
 
-    The server to be replaced goes last, so that no vote is missing in between; but if it is
-    dead, first: then no majority ever counts both it and a newcomer that may fail as well.
+    Normally the new server is promoted before the old one is removed, so that no vote is missing in
+    between. A dead server is removed first, so that the voters never include both it and a newcomer
+    that may fail as well.
     """
     replaced = state.membership.get(member.replaces) if member.replaces else None
     if member.role is MemberRole.VOTER:

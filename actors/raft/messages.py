@@ -1,12 +1,12 @@
-"""Everything that can be stepped into a Raft core, and what a log is made of.
+"""The input messages of a Raft core, and the type of log entries.
 
 Two families. *Peer messages* travel between servers (wire form: ``codec.py``); each carries the
 sender's term and the ids of both ends. *Local messages* come from the server that owns the core:
 time, proposals, reads, and completions of the disk and the state machine. None carries a time
 except ``Tick``: the core goes by the newest time that it was told.
 
-Nobody changes a message. Those that each write or read takes are not frozen all the same, because a
-frozen dataclass takes four times as long to make.
+Messages are never modified. Those on the path of every read or write are still not frozen, because
+a frozen dataclass takes four times as long to construct.
 
 Indexes count from 1; 0 is the empty place before the log, and its term is 0.
 """
@@ -99,7 +99,7 @@ class PreVoteRequest:
 
 @dataclass(frozen=True, slots=True)
 class PreVoteReply:
-    """The answer to a pre-vote. A grant has the term asked about, a refusal its own."""
+    """The answer to a pre-vote. A grant has the requested term, and a refusal the voter's term."""
 
     term: int
     sender: int
@@ -169,9 +169,9 @@ class AppendReply:
 class Heartbeat:
     """The leader's heartbeat. ``commit`` never exceeds what is known to match at the receiver.
 
-    ``context`` is the newest read context of the leader (0: none). ``answer`` is false where
-    the message only spreads a new commit index. ``lease_ms``: the receiver is to elect nobody else
-    for so long (``lease.py``).
+    ``context`` numbers the leader's newest round of confirming reads, or is 0. ``answer`` is false
+    if the message only announces a new commit index. ``lease_ms`` asks the receiver to vote for no
+    other server for that time (``lease.py``).
     """
 
     term: int
@@ -187,7 +187,7 @@ class Heartbeat:
 class HeartbeatReply:
     """Answer to Heartbeat with its context: the sender still follows in this term.
 
-    ``lease_ms``: for how long it will elect nobody else.
+    ``lease_ms`` is the time for which the sender promises to vote for no other server.
     """
 
     term: int
@@ -201,8 +201,8 @@ class HeartbeatReply:
 class SnapshotChunk:
     """Bytes ``offset`` to ``offset + len(data)`` of the snapshot at (index, snapshot_term).
 
-    ``last`` is true exactly if they end at ``total``. Empty data at ``offset == total`` asks a
-    receiver that took everything how its installation goes.
+    ``last`` is true exactly if the chunk ends at ``total``. An empty chunk at ``offset == total``
+    polls a receiver that has all bytes and is installing the snapshot.
     """
 
     term: int
@@ -232,8 +232,8 @@ class SnapshotReply:
 class TimeoutNow:
     """The leader asks the receiver to campaign at once (dissertation, 3.10).
 
-    It counts only where the log still ends at ``last_index``: one that was delayed asks for
-    nothing, neither of a server that is behind nor after the leader has gone on.
+    The receiver obeys only if its log ends at ``last_index``. So the message has no effect on a
+    server that is behind, or if it arrives after further entries.
     """
 
     term: int
@@ -270,7 +270,7 @@ class Propose:
 class AddMember:
     """Add a server as LEARNER or as JOINING.
 
-    ``replaces``, ``witness``: JOINING only; see MemberEntry.
+    ``replaces`` and ``witness`` are allowed only for JOINING. ``MemberEntry`` describes them.
 
     ``any_id`` admits an id up to ``last_used_id``. The caller must then make sure that no server
     returns under its id without its disk, and must not act on ``SoftState.removed``, which is also
@@ -315,7 +315,7 @@ MembershipChange: TypeAlias = AddMember | RemoveMember | SetRole | SetAddress
 class ChangeMembership:
     """Change one member (dissertation, 4.1). Answered like ``Propose``, with one entry.
 
-    A change to what is so already is a change like any other: its entry says the same again.
+    A change that leaves the membership as it is still appends an entry.
     """
 
     token: int
@@ -326,8 +326,8 @@ class ChangeMembership:
 class TransferLeadership:
     """Transfer leadership to ``target``, or with 0 to the most up-to-date voter.
 
-    That it worked shows in ``Ready.soft_state``: another server leads. ``Ready.refused`` tells
-    that it cannot be tried, or that it was given up (NOT_CAUGHT_UP) and this server leads on.
+    Success shows in ``Ready.soft_state``, as a new leader. ``Ready.refused`` reports a transfer
+    that could not start, or that timed out (NOT_CAUGHT_UP). This server then remains the leader.
     """
 
     token: int
@@ -338,8 +338,8 @@ class TransferLeadership:
 class ReadIndex:
     """Ask for an index at which a read is linearizable (dissertation, 6.4).
 
-    ``witness``: another server that asks through this one, and was in this core's term when it did
-    so; 0 for none.
+    ``witness`` is the id of the follower that forwarded this read while it was in this core's term,
+    or 0. It has nothing to do with the witness role.
     """
 
     token: int

@@ -1,8 +1,8 @@
-"""Writes under way: which Ready's completion makes what durable.
+"""Tracks pending disk writes, and what becomes durable when each one completes.
 
 Persistence is asynchronous, so by the time a write completes the log may have been truncated and
-grown anew. A completion must then not count for the new entries: each truncation lowers what the
-writes under way stand for, and only a write issued after it can raise that again.
+grown anew. A completion must then not count for the new entries: each truncation lowers the last
+index of the pending writes, so only a later write makes the new entries durable.
 """
 
 from __future__ import annotations

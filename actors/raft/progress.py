@@ -25,14 +25,15 @@ class Transfer:
 
     def __init__(self, mark: SnapshotMark) -> None:
         self.mark = mark
-        # Bytes that the follower has, as far as known; where the chunk under way begins.
+        # The number of bytes that the follower is known to have. The next chunk begins there.
         self.offset = 0
         # Length of the snapshot; -1 until the first chunk was read.
         self.total = -1
         # A chunk is being read or is in flight, until the deadline.
         self.busy = False
         self.deadline_ms = 0
-        # Grows with prompt answers and shrinks with others; the size of chunks follows it.
+        # Determines the chunk size. It grows by the bytes that are acknowledged promptly, and
+        # shrinks after any other answer.
         self.prompt_bytes = 0
 
     @property
@@ -68,23 +69,24 @@ class Progress:
         self.match_index = 0
         self.next_index = next_index
         self.state = ProgressState.PROBE
-        # PROBE: the one probe is out.
+        # In PROBE: whether a probe is in flight. Only one is sent at a time.
         self.probe_sent = False
-        # REPLICATE: find out by an empty Append whether what is in flight was lost.
+        # In REPLICATE: whether to send an empty Append, to learn if entries in flight were lost.
         self.nudge = False
         # Last index and bytes of each unanswered Append, oldest first.
         self._inflight: deque[tuple[int, int]] = deque()
         self.inflight_bytes = 0
-        # Commit index that the follower will have from what was sent.
+        # The commit index that the follower will know once all sent messages have arrived.
         self.commit_sent = 0
         # Reads wait on the follower, so commits up to this index are announced to it at once.
         self.commit_wanted = 0
-        # Newest read context that the follower answered.
+        # The number of the newest read round that the follower has answered (``reads.py``).
         self.context_acked = 0
-        # Until when it has promised to elect nobody else, as far as the leader relies on it.
+        # Until when the leader relies on this follower's promise to vote for no other server.
         self.lease_until_ms = 0
         self.heard_ms = now_ms
-        # When its host last said that it is stalled. Only CheckQuorum counts that as contact.
+        # When the follower's host last reported it as stalled but alive. Only CheckQuorum counts
+        # that as contact.
         self.vouched_ms = 0
         self.appended_ms = now_ms
         self.transfer: Transfer | None = None
@@ -95,7 +97,7 @@ class Progress:
         return len(self._inflight)
 
     def is_silent(self, now_ms: int, config: CoreConfig) -> bool:
-        """Whether the follower has not answered for as long as an election takes to begin."""
+        """Whether the follower has not answered for longer than the maximum election timeout."""
         return now_ms - self.heard_ms > config.election_timeout_max_ms
 
     def window_full(self, config: CoreConfig) -> bool:
@@ -152,10 +154,10 @@ class Progress:
         return True
 
     def refuse(self, rejected_index: int, next_probe: int) -> bool:
-        """The follower refused an Append after ``rejected_index``; False if that is stale.
+        """Handle a rejection of the Append after ``rejected_index``. Returns False if it is stale.
 
-        A follower that refuses what it has acknowledged has lost its disk. It stays in PROBE
-        and is not counted again: only a new server id may make up for lost promises.
+        A follower that refuses what it has acknowledged has lost its disk. It stays in PROBE and is
+        not counted again: it must be replaced by a server with a new id.
         """
         if rejected_index <= self.match_index:
             return False

@@ -1,9 +1,9 @@
 """Linearizable reads without a log entry: ReadIndex (dissertation, 6.4).
 
-Reads that arrive together form a batch. A batch takes the commit index and a context of its own
-when it starts, and heartbeats that leave after that moment carry the context. Once a majority
-has answered with that context or a later one, the server was leader when the batch started, and
-every read in it may be served at the batch's index.
+Reads that arrive together form a batch. A batch takes the commit index and a new *context* (a
+sequence number) when it starts, and heartbeats that leave after that moment carry the context. Once
+a majority has answered with that context or a later one, the server was leader when the batch
+started, and every read in it may be served at the batch's index.
 
 Contexts only grow, for as long as the core lives; one is never given to a second batch. Since
 an answer to a later context proves an earlier one too, a lost heartbeat costs no bookkeeping.
@@ -25,7 +25,7 @@ class ReadQueue:
 
     def __init__(self) -> None:
         self._fresh: list[int] = []
-        # (context, index, tokens), oldest first.
+        # Each batch is (context, read index, the tokens of its reads). The oldest comes first.
         self._batches: deque[tuple[int, int, list[int]]] = deque()
         self.pending = 0
 

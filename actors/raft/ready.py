@@ -1,4 +1,4 @@
-"""What comes out of a Raft core: values that say what to do, and nothing that does it.
+"""The output of a Raft core: plain values that describe effects, which the server performs.
 
 The contract of ``Ready``. The server takes Readys in order, and for each
 
@@ -84,9 +84,9 @@ class RefusalReason(IntEnum):
     TOO_MANY = 8
     # The prospective voter or leader is too far behind.
     NOT_CAUGHT_UP = 9
-    # Too few of those who would vote afterwards are alive: nothing could be committed any more.
+    # Too few voters of the new membership are alive, so nothing could be committed any more.
     NO_MAJORITY = 10
-    # No such change exists: a voter that never was a learner, an address that is too long, ...
+    # The change is invalid, for example because an address is too long.
     IMPOSSIBLE = 11
     # A witness can neither lead nor become a learner, and a cluster has one witness.
     WITNESS = 12
@@ -131,7 +131,8 @@ NO_END = LogEnd(0, 0)
 class Proposed(NamedTuple):
     """A proposal, or a change of membership, was appended as first_index..last_index of ``term``.
 
-    That is not committed: it happened if and only if those indexes commit with that term.
+    The entries are not committed yet. The proposal takes effect if and only if these indexes are
+    committed with this term.
     """
 
     token: int
@@ -157,8 +158,8 @@ class ReadReady(NamedTuple):
 class SnapshotWanted(NamedTuple):
     """Read at most ``max_bytes`` of a local snapshot at ``offset``, answer SnapshotChunkRead.
 
-    (index, term) is the snapshot under way to ``peer``. Where it is gone, answer with the newest
-    one at offset 0. No answer is no harm: the request comes again.
+    (index, term) identifies the snapshot that is being sent to ``peer``. If it was deleted, answer
+    with the newest snapshot at offset 0. An unanswered request is repeated.
     """
 
     peer: int
@@ -178,8 +179,9 @@ class Restored:
 
     ``entries`` follow ``snapshot`` without a gap. ``membership`` is what is stored with the
     snapshot; None if there is no snapshot, or no CONFIG entry came before its end. Everything up to
-    ``committed`` is committed; more may be. 0: nothing is known beyond the snapshot. ``floor`` is
-    at least where the log ended before it lost entries to damage (``election.py``).
+    ``committed`` is committed; more may be. ``committed`` is 0 if nothing is known beyond the
+    snapshot. ``floor`` is at least where the log ended before it lost entries to damage
+    (``election.py``).
     """
 
     hard_state: HardState = _NO_HARD_STATE
@@ -239,13 +241,13 @@ class Ready:
     refused: tuple[ProposalRefused, ...] = ()
     reads: tuple[ReadReady, ...] = ()
     reads_failed: tuple[int, ...] = ()
-    # Accepted in order. Offset 0 begins a new file; after the one with ``last``, make it
-    # durable, load it and step SnapshotRestored or SnapshotRefused. Entries handed out in
-    # ``committed`` before are older; none are handed out until then.
+    # Received snapshot chunks, in order. Offset 0 begins a new file. After the chunk with ``last``,
+    # make the file durable, load it, and step SnapshotRestored or SnapshotRefused. Until then,
+    # ``committed`` stays empty. Entries from earlier Readys are older than the snapshot.
     snapshot_chunks: tuple[SnapshotChunk, ...] = ()
     snapshot_requests: tuple[SnapshotWanted, ...] = ()
     soft_state: SoftState | None = None
-    # The membership in force, if it is another one than before. Nothing to store: the log has it.
+    # The membership in force, if it has changed. It need not be stored, since it is in the log.
     membership: Membership | None = None
 
     def __str__(self) -> str:

@@ -1,4 +1,4 @@
-"""Stalls: a server runs, but takes no messages for a while, since one call holds its interpreter.
+"""Stalls: a live server handles no messages for a while, because one call holds the GIL.
 
 To its peers a stalled server is as silent as a dead one, and when it wakes they seem to have been
 silent, too. Neither is a reason for an election:

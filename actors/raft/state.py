@@ -1,8 +1,8 @@
 """The mutable state of a core and the transitions that every role shares.
 
 ``election.py``, ``follower.py`` and ``leader.py`` are functions over this state, one file a
-concern; ``core.py`` is the door. Nothing here sends, writes or waits: outgoing things pile up in
-lists until the next Ready takes them.
+concern; ``core.py`` is the entry point. Nothing here sends, writes or waits: outgoing things pile
+up in lists until the next Ready takes them.
 """
 
 from __future__ import annotations
@@ -31,7 +31,10 @@ __all__ = ["Handover", "Leadership", "Receiving", "State"]
 
 
 class Handover:
-    """Leadership is going to ``target``. ``token`` None: this leader has no vote and leaves."""
+    """A leadership transfer to ``target``.
+
+    ``token`` is None if nobody requested it, and the leader leaves because it is no longer a voter.
+    """
 
     __slots__ = ("deadline_ms", "target", "target_notified", "token")
 
@@ -67,8 +70,8 @@ class Leadership:
     def __init__(self, term_start: int, deadline_ms: int) -> None:
         # All other members, and the servers in ``removed``. ``sync_members`` maintains it.
         self.progress: dict[int, Progress] = {}
-        # Servers that are no members any more, and when to stop sending to them; 0: not before
-        # their removal is committed.
+        # Removed server -> the time at which to stop sending to it. The time is 0 until the removal
+        # is committed.
         self.removed: dict[int, int] = {}
         # A membership step is pending, or this leader has lost its vote
         # (``membership_changes.drive``).
@@ -79,16 +82,19 @@ class Leadership:
         # Index of this term's NOOP: once it is committed, so is everything before it.
         self.term_start = term_start
         self.heartbeat_deadline_ms = deadline_ms
-        # The latest range of entries whose proposals announced more: after start, up to end.
+        # The latest run of entries that were proposed with ``more_follows``: the indexes after
+        # ``stream_start``, up to and including ``stream_end``.
         self.stream_start = self.stream_end = 0
-        # When followers are told the commit index if no Append has done it; 0: none lacks it.
+        # The deadline for sending the commit index in a heartbeat, unless an Append carries it
+        # first. It is 0 if no follower is waiting for it.
         self.commit_deadline_ms = 0
         self.reads = ReadQueue()
-        # Newest read context of this leadership; 0 before the first read.
+        # The number of this term's newest read round (``reads.py``); 0 before the first read.
         self.context = 0
-        # When that context was created.
+        # When that round began.
         self.context_ms = 0
-        # Reads need no round until then, if the log is committed so far: see ``lease.py``.
+        # Reads need no heartbeat round before ``lease_until_ms``, provided that the commit index
+        # has reached ``lease_start`` (``lease.py``).
         self.lease_until_ms = 0
         self.lease_start = term_start
 
@@ -171,11 +177,12 @@ class State:
             )
         self.leader = 0
         self.leader_heard_ms = now_ms
-        # Whether another server was given the first chance, since the last leader was lost.
+        # Whether this server has already let other candidates go first since the leader was lost.
         self.has_stood_back = False
         # How many more election timeouts are short, because the leader is known to be dead.
         self.hurried_campaigns = 0
-        # Time-outs are short until then, too, unless a leader or a new term shows up first.
+        # After a start, election timeouts are also short until ``hurried_until_ms``, unless a
+        # leader or a new term appears first.
         hurries = config.hurries_at_start and config.pre_vote and not self.is_witness
         self.hurried_until_ms = now_ms + config.election_timeout_max_ms if hurries else 0
         self.votes: dict[int, bool] = {}
@@ -237,13 +244,13 @@ class State:
 
     @property
     def is_witness(self) -> bool:
-        """Whether this server keeps the log without a state, so that it should not lead."""
+        """Whether this server has a log but no state machine, so that it should not lead."""
         return self.config.witness or self.id in self.membership.witnesses
 
     def note_removal(self) -> None:
         """Check whether the applied entries have removed this server from the cluster.
 
-        One that is not a member *yet* has an id above all that the membership has used.
+        A server that has not joined *yet* is told apart by its id, which exceeds ``last_used_id``.
         """
         log = self.log
         configuration = log.configuration

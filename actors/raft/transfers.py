@@ -2,10 +2,10 @@
 
     wanted -> (server reads) -> chunk in flight -> reply -> wanted ... -> complete -> AppendReply
 
-Whatever is lost on the way, a read included, is asked for again when its deadline has passed. The
-follower's reply says where to go on, so a transfer resumes where it was, and begins anew where
-the follower lost it. A snapshot superseded during the transfer is finished if the server still
-has it, and the follower need not begin anew; else the newest one begins at offset 0.
+A chunk that is lost, or whose read from disk is not answered, is requested again when its deadline
+has passed. The follower's reply says where to go on, so a transfer resumes where it was, and begins
+anew where the follower lost it. A snapshot superseded during the transfer is finished if the server
+still has it, and the follower need not begin anew; else the newest one begins at offset 0.
 
 Each chunk costs a round trip, so chunks grow during a long transfer. Heartbeats wait behind them,
 so they shrink again when an answer takes a quarter of the election time-out.
@@ -26,8 +26,8 @@ _DOUBLINGS_MAX = 3
 def proceed(state: State, progress: Progress) -> None:
     """Ask for the next chunk, unless one is under way or the follower is silent.
 
-    A server keeps a snapshot, and the log behind it, for whoever is being sent it: not for one
-    that is down.
+    Requesting chunks makes the server retain the snapshot and the log after it, which it should not
+    do for a follower that is down.
     """
     transfer = progress.transfer
     assert transfer is not None
@@ -56,7 +56,10 @@ def _chunk_bytes(state: State, transfer: Transfer) -> int:
 
 
 def _note_pace(state: State, transfer: Transfer, advance: int) -> None:
-    """Count an answer. A follower that skips bytes has no use for larger chunks."""
+    """Adapt the chunk size to an answer that has advanced the offset by ``advance`` bytes.
+
+    Chunks shrink if the answer was slow, or if the follower skips bytes.
+    """
     config, step = state.config, state.config.snapshot_doubling_bytes
     waited_ms = state.now_ms - (transfer.deadline_ms - config.snapshot_retry_ms)
     is_prompt = 4 * waited_ms < config.election_timeout_min_ms
@@ -124,7 +127,7 @@ def handle_chunk_read(state: State, message: SnapshotChunkRead) -> None:
 
 
 def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
-    """Continue at the offset that the follower reports. A busy one still counts as alive."""
+    """Continue at the offset that the follower reports. Any reply shows that it is alive."""
     if state.leadership is not None:
         state.leadership.progress[message.sender].heard_ms = state.now_ms
     found = _transfer(state, message.sender)
@@ -137,10 +140,11 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
         state.drop()
         return
     if message.offset == transfer.offset:
-        # The chunk under way began there: an old answer, or a follower that is not ready.
+        # No progress: the reply is an old one, or the follower is not ready.
         return
     if message.offset == 0 and transfer.mark < state.log.snapshot:
-        progress.become_snapshot(state.log.snapshot)  # the follower may have refused the old one
+        # Restart with the newer snapshot, since the follower may have rejected the old one.
+        progress.become_snapshot(state.log.snapshot)
         return
     _note_pace(state, transfer, message.offset - transfer.offset)
     transfer.offset = message.offset

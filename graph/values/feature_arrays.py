@@ -18,7 +18,7 @@ Array = npt.NDArray[Any]
 
 
 def fits_float32(numbers: Array) -> bool:
-    """Whether 32 bits hold each float exactly. The store packs a list by the same rule."""
+    """Whether all floats convert to float32 without loss, which is the store's rule, too."""
     with np.errstate(over="ignore"):
         return np.array_equal(numbers.astype(np.float32), numbers, equal_nan=True)
 

@@ -43,7 +43,7 @@ class Dictionary:
 
     @property
     def is_distinct(self) -> bool:
-        """Whether equal strings have had equal codes so far."""
+        """Whether each string has only one code so far, so that equality can compare codes."""
         return False
 
     def take(self, codes: IntArray) -> npt.NDArray[Any]:

@@ -34,7 +34,7 @@ class _Entity:
     database: str
 
     def __setstate__(self, state: tuple[None, dict[str, Any]]) -> None:
-        """From a pickle, which may be of the first release: it did not name the database."""
+        """Restore from a pickle. Pickles of the first release lack ``database``."""
         self.database = ""  # type: ignore[misc]  # a slot of each subclass
         for name, value in state[1].items():
             setattr(self, name, value)
@@ -72,7 +72,7 @@ class Node(_Entity):
     ``database`` is the UUID of the graph that it is in, as text.
     """
 
-    __module__ = "rayft"  # in pickles, whichever file this is
+    __module__ = "rayft"  # pickles use the public name, so this class may move
 
     id: int
     labels: tuple[str, ...]
@@ -97,7 +97,7 @@ class Relationship(_Entity):
     ``database`` is the UUID of the graph that it is in, as text.
     """
 
-    __module__ = "rayft"  # in pickles, whichever file this is
+    __module__ = "rayft"  # pickles use the public name, so this class may move
 
     id: int
     type: str
@@ -119,7 +119,10 @@ class Relationship(_Entity):
 
 @dataclass(slots=True, eq=False)
 class DeletedRelationship(Relationship):
-    """A deleted relationship as a trigger sees it. ``ends`` has those of its ends that are gone."""
+    """A deleted relationship as a trigger sees it.
+
+    ``ends`` has its start and end node if they were deleted too, and None for one that remains.
+    """
 
     ends: tuple[Node | None, Node | None] = (None, None)
 
@@ -131,7 +134,7 @@ class Path:
     Relationship ``i`` joins node ``i`` and node ``i + 1``, in either direction.
     """
 
-    __module__ = "rayft"  # in pickles, whichever file this is
+    __module__ = "rayft"  # pickles use the public name, so this class may move
 
     nodes: tuple[Node, ...]
     relationships: tuple[Relationship, ...]

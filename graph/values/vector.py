@@ -88,7 +88,10 @@ class Vector:
         return self.kind < Kind.STRING
 
     def plain_size(self) -> float:
-        """A bound on the elements of one value; infinite unless all are known to be scalars."""
+        """An upper bound on the number of elements in one row's value.
+
+        The bound is infinite if a value may contain entities or objects of unknown types.
+        """
         return np.inf if self.kind in (Kind.NODE, Kind.RELATIONSHIP, Kind.OBJECT) else 1
 
     def null_mask(self) -> BoolArray:
@@ -96,7 +99,7 @@ class Vector:
         if self.kind >= Kind.STRING:
             if not len(self.data):
                 return _EMPTY_BOOL
-            # ``==`` is faster for nulls, but calls a method of each reference and date.
+            # ``== None`` is faster on nulls, but calls ``__eq__`` on each reference and date.
             if self.kind is Kind.OBJECT and self.data[0] is not None:
                 return np.fromiter(map(is_, self.data, repeat(None)), np.bool_, len(self.data))
             mask: BoolArray = (self.data == None).astype(np.bool_)  # noqa: E711
@@ -150,10 +153,11 @@ class Vector:
     def objects(values: Sequence[Any], kind: Kind = Kind.OBJECT) -> Vector:
         """An OBJECT (or STRING) vector of any Python values, lists and dicts included."""
         data = np.empty(len(values), dtype=object)
-        # In pieces, because the interpreter lock is held for each: a heartbeat may be due.
+        # Copy in pieces, because each copy holds the interpreter lock, and a heartbeat may be due.
         for start in range(0, len(values), _OBJECTS_AT_ONCE):
             some = values[start : start + _OBJECTS_AT_ONCE]
-            # An assignment would ask each value whether it is an array, which takes dates 6 µs.
+            # Assigning a list directly would test whether each value is an array, which takes 6 µs
+            # for a date.
             if kind is not Kind.STRING and not isinstance(some, np.ndarray):
                 some = np.fromiter(some, object, len(some))  # type: ignore[assignment]
             data[start : start + len(some)] = some
@@ -161,10 +165,10 @@ class Vector:
 
     @staticmethod
     def from_values(values: Sequence[Any]) -> Vector:
-        """The tightest kind that holds ``values``: BOOL, INT, FLOAT, STRING, else OBJECT.
+        """Build a vector of the most specific kind: BOOL, INT, FLOAT, STRING, or else OBJECT.
 
-        Only plain ``bool``, ``int``, ``float``, ``str`` and ``None`` are tightened; an int and a
-        float in one column stay OBJECT, since 1 and 1.0 are equal but not the same value.
+        Only plain ``bool``, ``int``, ``float``, ``str`` and ``None`` get a specific kind; an int
+        and a float in one column stay OBJECT, since 1 and 1.0 are equal but not the same value.
         """
         kinds = set(map(type, values))
         nulls = type(None) in kinds
@@ -207,7 +211,8 @@ class Vector:
         if len(vectors) == 1:
             return vectors[0]
         if len(set(map(type, vectors))) > 1 and all(v.kind is Kind.OBJECT for v in vectors):
-            # A small chunk comes as objects, and must not turn all others into objects.
+            # Small chunks arrive as plain Python objects. If they are at most half of the rows,
+            # convert them to the columnar form of the others, and not the other way round.
             model = max((v for v in vectors if type(v) is not Vector), key=len)
             if 2 * sum([len(v) for v in vectors if type(v) is Vector]) <= sum(map(len, vectors)):
                 vectors = [model.adopted(v) or v for v in vectors if len(v)] or vectors

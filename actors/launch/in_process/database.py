@@ -110,7 +110,7 @@ class InProcessDatabase:
             return not self.closing.is_set()
 
     def release_if_unused(self) -> bool:
-        """Begin to close unless a user is in use. Returns whether the database is closing."""
+        """Start closing unless a handle is in use. Returns whether the database is closing."""
         with self._users_lock:
             if not (self.closing.is_set() or any(user.is_in_use() for user in self._users)):
                 self.is_released = True

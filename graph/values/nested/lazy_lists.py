@@ -46,7 +46,7 @@ class LazyLists(ListVector):
     def made_by(
         entity: Kind, makers: Sequence[Maker], counts: Sequence[int], sizes: Sequence[int]
     ) -> LazyLists:
-        """The first ``counts`` lists of each maker in turn. Those of one maker have one size."""
+        """Build a vector where ``makers[i]`` gives ``counts[i]`` lists of size ``sizes[i]``."""
         if len(makers) == 1:
             repeated = np.full(counts[0], makers[0], dtype=object)
             return LazyLists(entity, repeated, np.arange(counts[0]), np.full(counts[0], sizes[0]))

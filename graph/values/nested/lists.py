@@ -108,7 +108,7 @@ class ListVector(NestedVector):
         return self.table.read(self.numbers, np.zeros(len(self), np.int64), self.sizes)
 
     def pieces(self, lengths: Iterator[int]) -> Iterator[tuple[IntArray, Vector]]:
-        """The row of each element and the elements, in pieces of the next ``lengths``."""
+        """Yield (each element's row, the elements) in batches of the given ``lengths``."""
         for rows, offsets, counts in segments(self.sizes, lengths):
             owners = np.arange(rows.start, rows.stop).repeat(counts)
             yield owners, self.table.read(self.numbers[rows], offsets, counts)

@@ -115,7 +115,7 @@ class TemporalVector(Vector):
         return objects
 
     def _made(self, *columns: Sequence[int]) -> Iterator[Any]:
-        """The object for each row of the four columns of some cells."""
+        """Build a ``neo4j.time`` object for each row of the four columns of ``cells``."""
         if self.type is TemporalType.DURATION:
             return map(_duration, *columns)
         dates = map(_date, columns[DAY])

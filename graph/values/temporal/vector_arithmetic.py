@@ -73,7 +73,7 @@ class _Clocks:
     def result(
         self, type: TemporalType, columns: tuple[Any, ...], single: Single, *given: TemporalVector
     ) -> Vector | None:
-        """A vector of these columns of cells, with the unsure rows computed by ``single``."""
+        """Build the result from its integer columns. ``single`` redoes the ``unsure`` rows."""
         present = ~np.logical_or.reduce([operand.null_mask() for operand in given])
         cells = np.zeros((len(present), 4), dtype=np.int64, order="F")
         for place, column in enumerate(columns):
