@@ -30,15 +30,20 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["CheapestFirst", "RankedPath"]
 
-# The steps after which a search gives up, at least and for each node and entry of its subgraph.
+# A search gives up after ``_WORK_MAX`` steps, plus ``_WORK_PER_ELEMENT`` for each node and edge of
+# its subgraph.
 _WORK_MAX, _WORK_PER_ELEMENT = 1 << 18, 16
 _WORK_PER_CHECK, _QUEUED_BYTES = 4_096, 200
-# Moves that are no step: to begin at a source, and to end the path.
+# Special moves in the queue that follow no edge: starting at a source, and ending the path.
 _BEGIN, _FINISH = -1, -2
 
 
 class RankedPath(NamedTuple):
-    """A path from the source with the place ``origin``, over ``entries``, to a position."""
+    """A path in a subgraph, with its cost.
+
+    ``origin`` is an index into the path set's sources, ``entries`` are the edges, and ``end`` is
+    the position of the last node.
+    """
 
     cost: float
     origin: int
@@ -47,7 +52,9 @@ class RankedPath(NamedTuple):
 
 
 class _Estimated(NamedTuple):
-    """A graph whose nodes are the path set's positions, and whose relationships are its entries.
+    """The graph that A* searches, with its exact heuristic.
+
+    Its node ids and relationship ids are the positions and entries of the path set's subgraph.
 
     For each node, ``last`` is the cost of ending there, and ``rest`` the least cost to any end.
     """
@@ -59,10 +66,10 @@ class _Estimated(NamedTuple):
 
 
 class CheapestFirst:
-    """Yields the paths by a sum of floats, except those that have an infinite term.
+    """Yields paths in order of their total cost, skipping those with an infinite term.
 
-    The reader may change ``ceiling``, above which the search ends. The search raises
-    ``MustListError`` once it has taken far more work than the subgraph is large.
+    The search ends at costs above ``ceiling``, which the caller may change while it iterates. It
+    raises ``MustListError`` once its work far exceeds the size of the subgraph.
     """
 
     def __init__(self, ceiling: float) -> None:
@@ -74,7 +81,8 @@ class CheapestFirst:
         entries, terms, estimates = graph.relationships.data, costs.terms.data, rest.data
         hops = None if paths.maximum is None else paths.hops_to_ends().data
         trail, held = _Trail(paths), HeldMemory(paths.budget)
-        # The priority, the newest first, the partial path, the move from it, and the node reached.
+        # A queue entry has the priority, a tie-breaker that prefers the newest entry, the partial
+        # path's label, the next move, and the node that this move reaches.
         firsts = zip((costs.first + rest.take(starts)).tolist(), starts.tolist(), strict=True)
         queue = [
             (cost, at, at, _BEGIN, node) for at, (cost, node) in enumerate(firsts) if cost < inf
@@ -127,23 +135,23 @@ def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
 
 
 class _Trail:
-    """The tree of all partial paths, each with a label, and the one of them that is at hand.
+    """Stores all partial paths as a tree, and keeps the current path in expanded form.
 
-    The first labels are the sources.
+    Each partial path has an integer label. The lowest labels are the empty paths at the sources.
     """
 
     def __init__(self, paths: PathSet) -> None:
         subgraph, by_node = paths.subgraph, paths.unique == "nodes"
         self._paths, self._may_repeat = paths, paths.unique == "nothing"
         self._marks = (subgraph.targets if by_node else subgraph.relationships).data
-        self._steps: dict[int, tuple[int, int]] = {}  # the label before each one, and the entry
+        self._steps: dict[int, tuple[int, int]] = {}  # label -> (parent label, last edge)
         self._label = self.origin = -1
         self._used: set[int] = set()
         self.entries: list[int] = []
         self.count = len(paths.sources)
 
     def go_to(self, label: int) -> int:
-        """Take up another partial path, and return the work of that."""
+        """Make another partial path the current one, and return the work that this took."""
         if label == self._label:
             return 0
         self._label, self.entries = label, []
@@ -157,7 +165,7 @@ class _Trail:
         return len(self.entries) // 4
 
     def extend(self, entry: int) -> int:
-        """Go on over an entry, and return the new label."""
+        """Extend the current path by an edge, and return the new path's label."""
         self._steps[self.count] = self._label, entry
         self._label, self.count = self.count, self.count + 1
         self.entries.append(entry)

@@ -21,8 +21,8 @@ from rayft.graph.values.references import PathRef
 
 __all__ = ["PairSearch"]
 
-# Sides that have not met after this many steps are in a deep graph. In a shallow one they see only
-# a small part of what a complete search would.
+# A complete search is considered only if the two sides have not met after this number of steps. In
+# a shallower graph, a bidirectional search visits far fewer nodes.
 _DEEP_STEPS = 6
 
 
@@ -81,7 +81,7 @@ class PairSearch:
         return None
 
     def _complete(self, backwards: bool, start: int, work: int) -> SearchTree | None:
-        """The complete tree from one end, if ``work`` has paid for it."""
+        """Search the whole graph from one end; None until the ``work`` so far justifies that."""
         compact = (self._backward if backwards else self._forward).compact(work // 2)
         if compact is None or work < compact.scipy_work(FULL_SEARCH_WORK / 4):
             return None
@@ -93,7 +93,7 @@ class PairSearch:
 
 
 def _is_hub_beside(near: BreadthFirst, far: BreadthFirst) -> bool:
-    """Whether the start of one side has so many steps that the other side should try first."""
+    """Whether ``near`` starts at a hub, so that the small side ``far`` should expand first."""
     network = near.network
     if not isinstance(network, StoredNetwork) or far.numbers.count > network.narrow_nodes_max:
         return False

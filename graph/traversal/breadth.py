@@ -1,9 +1,9 @@
 """Breadth-first search.
 
-``BreadthFirst`` takes one level at a time: a narrow one in plain Python, a wide one with arrays.
-``growing_trees`` runs it, and starts again in a subgraph or in SciPy once the work so far has paid
-for that. All methods visit the nodes in the order of a first-in, first-out queue, so a reader
-cannot tell where one took over from another.
+``BreadthFirst`` expands one level at a time: a small (*narrow*) frontier in plain Python, and a
+large (*wide*) one with arrays. ``growing_trees`` runs it, and restarts the search in a ``Subgraph``
+or in SciPy once the work so far equals their setup cost. All methods visit the nodes in the order
+of a first-in, first-out queue, so a caller cannot tell where one took over from another.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ __all__ = [
 
 # SciPy's work for each node and entry of a subgraph: to prepare a search, and to search it all.
 _PREPARING_WORK, FULL_SEARCH_WORK = 0.125, 4
-# A search that is far from its maximum depth is expected to take up to this multiple of its work.
+# A depth-limited search extrapolates its total work from the work so far, by at most this factor.
 _FORECAST_MAX = 8
 # The expected work of the next step, for each node of the frontier.
 _FRONTIER_NODE_WORK = 300
@@ -46,8 +46,9 @@ _NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
 _LEVEL_BYTES, _INCIDENT_BYTES, _LOGGED_STEP_BYTES = 100, 400, 96
 
 Level = list[int] | IntArray
-# The steps to a level. Narrow: all steps of each node before it. Wide: for each of its nodes, the
-# place of the parent in the level before, and the relationship.
+# The steps that led to a level. From plain Python, they are all steps of each node in the previous
+# level. From arrays, they are each new node's parent (an index into the previous level) and
+# relationship.
 _Steps = list[Incident] | tuple[IntArray, IntArray]
 
 
@@ -79,7 +80,8 @@ class _StepLog:
 class BreadthFirst:
     """A search from some starts. Its ``frontier`` has the nodes that are ``depth`` steps away.
 
-    ``numbers`` gives the place of each node reached. Only a search ``with_paths`` has links.
+    ``numbers`` numbers the reached nodes in the order of their visit. Parent links are recorded
+    only ``with_paths``.
     """
 
     __slots__ = (
@@ -122,7 +124,7 @@ class BreadthFirst:
     def advance(self, goals: NodeNumbers | None = None) -> tuple[int, int, int] | None:
         """Go on to the next level, unless a step leads to one of ``goals``.
 
-        That step ends the search. It is returned as the node left, the relationship and the goal.
+        Such a step ends the search, and is returned as (previous node, relationship, goal).
         """
         network = self.network
         if not self.is_narrow():
@@ -198,7 +200,8 @@ class BreadthFirst:
     def tree(self, last_level: IntArray | None = None) -> SearchTree:
         """All nodes reached so far, in the order of their visit.
 
-        A search without paths may leave out the nodes of its frontier that ``last_level`` lacks.
+        ``last_level`` replaces the frontier by a subset of it. That is allowed only in a search
+        without paths.
         """
         levels = self._levels.copy() if last_level is None else [*self._levels[:-1], last_level]
         depths = partial(np.arange(len(levels)).repeat, [*map(len, levels)])
@@ -254,10 +257,10 @@ def growing_trees(
     with_paths: bool = False,
     lazy: bool = True,
 ) -> Iterator[tuple[SearchTree, int]]:
-    """Search from ``starts``, and yield ever larger trees, each with the first place that is new.
+    """Search from ``starts``. Yield ever larger trees, each with the index of its first new node.
 
-    Each tree has whole levels, and the last one is complete. Unless the search is ``lazy``, that is
-    the only one.
+    Each tree has whole levels, and the last tree is complete. Unless the search is ``lazy``, only
+    the complete tree is yielded.
     """
     known = 0
     for tree in _trees(network, starts, depth_max, with_paths, 1 if lazy else inf, 0):
@@ -274,12 +277,13 @@ def _trees(
     report_at: float,
     earlier_work: int,
 ) -> Iterator[SearchTree]:
-    """The trees of a search: one when it has ``report_at`` nodes, and so on, and the last one."""
+    """Yield the search tree at ``report_at`` nodes, at growing sizes after that, and at the end."""
     search = BreadthFirst(network, starts, with_paths=with_paths)
     starts = np.asarray(search.frontier, dtype=np.int64)
     begun, scipy_work = network.work - earlier_work, inf
     if isinstance(network, SubgraphNetwork):
-        # SciPy cannot stop early, so a search that may do so must have paid for all of it.
+        # SciPy cannot stop early. So a search that may stop early switches to SciPy only when its
+        # work equals that of a complete search.
         is_complete = depth_max is None and report_at == inf
         scipy_work = network.scipy_work(_PREPARING_WORK if is_complete else FULL_SEARCH_WORK)
     while len(search.frontier) and search.depth != depth_max:
@@ -312,7 +316,7 @@ def _trees(
 def _with_all_starts(
     budget: SearchBudget, tree: SearchTree, starts: IntArray, present: IntArray
 ) -> SearchTree:
-    """Add the starts that have no relationship to a tree, which has only those at ``present``."""
+    """Add the isolated start nodes to a tree that was searched from ``starts[present]`` only."""
     added = len(starts) - len(present)
     if not added:
         return tree
@@ -344,7 +348,10 @@ def reachable(
 
 
 def steps_within(network: Network, tree: SearchTree, depth: int) -> Iterator[Edges]:
-    """The steps within a tree from its levels above ``depth``: place, relationship and place."""
+    """Yield all steps between a tree's nodes that start at a depth of less than ``depth``.
+
+    A step is (source, relationship, target), with nodes as indices into ``tree.nodes``.
+    """
     numbers = NodeNumbers(network)
     numbers.add_new(tree.nodes)
     inner = tree.nodes[: tree.depths.searchsorted(depth)]

@@ -1,9 +1,9 @@
 """Cheapest paths from one node, for weights that are not negative.
 
-A search begins as Dijkstra's algorithm in plain Python. If its queue grows long, it starts again
-with arrays (``relaxation.py``). Once its work has paid for it, it starts again in a subgraph, and
-then in SciPy. SciPy cannot stop at a target, but it can stop at a cost. So it searches within a
-radius that grows until the targets lie inside.
+A search begins as Dijkstra's algorithm in plain Python. If its queue grows long, it restarts with
+arrays (``relaxation.py``). It restarts in a ``Subgraph``, and later in SciPy, each time when its
+work so far equals the setup cost. SciPy cannot stop at a target, but it can stop at a cost. So it
+searches within a radius that grows until the targets lie inside.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _PREPARING_WORK = 0.25
 # A complete search of this many nodes and entries costs about as much as one more call of SciPy.
 _SMALL_SIZE_MAX = 4_096
 _NODE_BYTES = 250
-# A search from a single source has this fixed work, and this work for each node that it reaches.
+# The work of a single-source search: a fixed part, and a part for each node that it reaches.
 _SEARCH_WORK, _REACHED_WORK = 60_000, 200
 # The work and memory per source and subgraph node, when a block of sources is searched in one call.
 _BLOCK_NODE_WORK, _BLOCK_NODE_BYTES = 10, 64
@@ -57,7 +57,8 @@ class CheapestPaths:
         """A cheapest path with its cost. Consecutive routes to one target share a search, too."""
         shares_target = self._last_pair[1] == target and self._last_pair[0] != source
         self._last_pair = source, target
-        # With a subgraph all weights are known to be valid, also those that lie behind the target.
+        # Search backwards only if a subgraph exists. That proves all weights valid, including those
+        # that a forward search would never read.
         if not shares_target or self.network.compact() is None:
             tree = self.tree(source, np.array([target]))
             path = tree.path_to(target)
@@ -73,7 +74,8 @@ class CheapestPaths:
     def tree(self, source: int, targets: IntArray | None = None) -> SearchTree:
         """The cheapest paths to the ``targets`` within reach, or to all nodes within reach.
 
-        The nodes of the tree ascend. They include all that are cheaper than the dearest target.
+        The tree's nodes are sorted. They include every node that costs less than the most expensive
+        target.
         """
         if self._last is not None and self._last[0] == source:
             _, tree, is_complete = self._last
@@ -187,7 +189,7 @@ class _Dijkstra:
         # For each node met: its least cost so far, the node before it, and the relationship.
         self._labels: dict[int, tuple[float, int, int]] = {source: (0.0, source, -1)}
         self._settled: list[int] = []
-        # Of equal costs a target comes first, and then the node that was met first.
+        # Among equal costs, targets come first, and then nodes in the order of their discovery.
         self.waiting = [(0.0, 0, source)]
         self.radius = 0.0
         self.is_wide = not network.narrow_nodes_max

@@ -21,7 +21,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["scipy_breadth_first", "scipy_depth_first", "scipy_dijkstra", "scipy_dijkstra_block"]
 
-# The levels up to a maximum depth are looked for among this many nodes at first.
+# To cut a search off at a depth, depths are first computed for only this number of nodes.
 _FIRST_NODES = 4_096
 
 
@@ -66,7 +66,8 @@ def scipy_breadth_first(
 def _depths(order: Positions, before: Positions, start_count: int, depth_max: int) -> IntArray:
     """The depths of the first nodes of a breadth-first order, as far as ``depth_max``."""
     children = np.bincount(before.take(order[start_count:]), minlength=len(before)).take(order)
-    # The children of the first n places follow the starts, so each level's end gives the next.
+    # In breadth-first order, the children of the first n nodes directly follow the start nodes. So
+    # the running sum of children at the end of one level is the end of the next level.
     children[:1] += start_count
     following = children.cumsum(out=children).data
     end, ends, count = start_count, [0, start_count], len(order)
@@ -88,7 +89,7 @@ def scipy_depth_first(network: SubgraphNetwork, start: int) -> SearchTree:
 
 
 def scipy_dijkstra(network: SubgraphNetwork, start: int, cost_max: float) -> SearchTree:
-    """Find the cheapest paths to all positions that cost at most ``cost_max``, which ascend."""
+    """Find the cheapest paths that cost at most ``cost_max``. The tree's nodes are sorted."""
     return next(scipy_dijkstra_block(network, np.array([start]), cost_max))
 
 
@@ -133,7 +134,7 @@ def _route(
 
 
 def _entries_to(subgraph: Subgraph, before: Positions, nodes: IntArray) -> IntArray:
-    """For each node, the first of the lightest entries that lead to it from the node before it."""
+    """For each node, the lightest edge from its parent in ``before``. The first wins a tie."""
     parents = distinct(before.take(nodes)).astype(np.int64)
     rows, entries = subgraph.entries_of(parents)
     entries = entries[before.take(subgraph.targets.take(entries)) == parents.take(rows)]

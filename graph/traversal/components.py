@@ -1,7 +1,7 @@
 """Strongly connected components, numbered in topological order.
 
-SciPy finds them in a subgraph of medium size. Tarjan's algorithm (1972) in plain Python takes a
-tiny one, and one that is too large for a call that cannot be interrupted.
+SciPy handles subgraphs of medium size. Tarjan's algorithm (1972) in plain Python handles tiny
+subgraphs, and those that are too large for an uninterruptible call of SciPy.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["strong_components"]
 
-# Python searches a smaller subgraph in the time that a call of SciPy takes.
+# Below this number of nodes and edges, plain Python is faster than a call of SciPy.
 _SCIPY_SIZE_MIN = 400
-# Peeling goes on while each round leaves at most this fraction of the subgraph.
+# Nodes without incoming edges are peeled off while a round leaves at most this share of the graph.
 _REST_SHARE_MAX = 0.75
 _NODES_PER_CHECK = 4_096
 _ELEMENT_BYTES = 48
 
 
 def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
-    """The component of each position. No entry leads to a component with a lower number."""
+    """The component number of each node. No edge leads to a component with a lower number."""
     held = HeldMemory(budget)
     held.add(_ELEMENT_BYTES * subgraph.size)
     sources, count = subgraph.sources(), len(subgraph.nodes)
@@ -34,7 +34,7 @@ def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
         return np.arange(count - 1, -1, -1)
     if subgraph.size >= _SCIPY_SIZE_MIN and subgraph.fits_one_call:
         numbers = _by_scipy(subgraph, sources, budget)
-        # SciPy numbers the components as it completes them, but does not promise that.
+        # SciPy's numbering gives a topological order in practice, but that is not guaranteed.
         if (numbers.take(sources) <= numbers.take(subgraph.targets)).all():
             return numbers
     if not subgraph.fits_one_call and (peeled := _by_peeling(subgraph, budget)) is not None:
@@ -43,7 +43,10 @@ def strong_components(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
 
 
 def _by_peeling(subgraph: Subgraph, budget: SearchBudget) -> IntArray | None:
-    """Set aside the nodes that no entry leads to, if they are many. The rest may suit SciPy."""
+    """Remove the nodes without incoming edges, so that the rest may be small enough for SciPy.
+
+    Returns None if that removes too little, or if memory is short.
+    """
     budget.check()
     is_entered = np.zeros(len(subgraph.nodes), dtype=np.bool_)
     is_entered[subgraph.targets] = True
@@ -82,7 +85,7 @@ def _by_scipy(subgraph: Subgraph, sources: IntArray, budget: SearchBudget) -> In
 def _by_tarjan(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
     count, offsets, targets = len(subgraph.nodes), subgraph.offsets.data, subgraph.targets.data
     numbers = np.zeros(count, dtype=np.int64)
-    # The earliest visit that each node leads back to: 0 before its visit, and ``done`` at the end.
+    # Tarjan's low-link of each node: 0 before its visit, and ``done`` once it has a component.
     low, done = np.zeros(count, dtype=np.int64).data, count + 1
     pending: list[int] = []
     visits = completed = 0

@@ -20,7 +20,7 @@ _NODE_BYTES = 600
 def depth_first_trees(
     network: Network, start: int, depth_max: int | None
 ) -> Iterator[tuple[SearchTree, int]]:
-    """Yield ever larger trees in preorder, each with the first place that is new."""
+    """Yield ever larger trees in preorder, each with the index of its first new node."""
     incident, held, seen = network.incident, HeldMemory(network.budget), set[int]()
     visits: list[tuple[int, int, int, int]] = []  # node, place of its parent, relationship, depth
     table = np.zeros((4, 0), dtype=np.int64)  # the visits that have been reported

@@ -1,8 +1,9 @@
 """Lower bounds on the distances to one node, which become exact as more work is spent on them.
 
-Whoever enumerates trails towards the node reports that work, and a search from the node may spend
-as much. So the two meet in the middle, and neither sees much more of the graph than it must. A node
-that the search has not reached is further away than its frontier.
+A caller that enumerates trails towards the node reports its own work, and a backward search from
+the node may then do the same amount. So the two meet in the middle, and neither reads much more of
+the graph than it must. A node that the backward search has not reached is further away than its
+frontier.
 """
 
 from __future__ import annotations
@@ -28,9 +29,10 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["FAR", "Distances", "behind_bridges", "step_work"]
 
 FAR: Final = np.iinfo(np.int64).max // 4
-# A step costs as much as so many relationships besides its own.
+# The fixed cost of expanding one level, in units of the work for one relationship.
 _STEP_WORK = 256
-# What the search may spend at once: each bound that proves too low starts the enumeration anew.
+# The work that the backward search may do up front. It gets a head start because each distance
+# bound that proves too low restarts the enumeration.
 _FIRST_WORK = 4_096
 
 
@@ -58,7 +60,7 @@ class Distances:
         return np.where(numbers < 0, self._beyond, self._ends.searchsorted(numbers, "right"))
 
     def spend(self, work: int) -> None:
-        """Let the search do ``work`` more."""
+        """Grant the backward search ``work`` more units, and advance it as far as they allow."""
         self._credit += work
         while self._credit >= self._next_work and self._beyond < FAR:
             self._credit -= self._next_work
@@ -97,7 +99,7 @@ class Distances:
 
 
 def behind_bridges(network: StoredNetwork, origin: int, target: int) -> IntArray:
-    """The ascending nodes that no trail between two nodes can visit, if steps have no direction.
+    """The sorted nodes that no undirected trail from ``origin`` to ``target`` can visit.
 
     A bridge is a relationship on no cycle. A trail that crosses one cannot come back, so it crosses
     only those between its ends. In a spanning tree numbered in preorder, the relationship above a

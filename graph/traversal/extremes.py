@@ -33,7 +33,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["best_of_walks", "detours_never_pay"]
 
-# Without directions, the way back to the source takes a search for each of its relationships.
+# In an undirected pattern, finding cycles back to the source takes one search for each of the
+# source's relationships. With more relationships than this, the paths are enumerated instead.
 _RETURNS_MAX = 256
 
 
@@ -49,10 +50,11 @@ def detours_never_pay(fold: Fold, wanted: str) -> bool:
 
 
 class _ExtremeWalkSearch(NamedTuple):
-    """Walks that have come to the positions ``seeds``, and may take ``steps_max`` more steps.
+    """The input of one search, which continues walks from ``seeds`` for up to ``steps_max`` steps.
 
-    Each began at the start with the place in ``origins``, and has taken one of ``entries``, if any.
-    ``subgraph`` has the numbers of the path set's entries as its relationships.
+    Walk ``i`` began at start number ``origins[i]``, and reached ``seeds[i]`` by the edge
+    ``entries[i]``. If ``entries`` is None, the walks are still empty. The relationship ids of
+    ``subgraph`` are the edge numbers of the path set.
     """
 
     subgraph: Subgraph
@@ -66,7 +68,10 @@ class _ExtremeWalkSearch(NamedTuple):
 def best_of_walks(
     paths: PathSet, measures: Sequence[tuple[Fold, str]], *, by_source: bool
 ) -> Iterator[tuple[IntArray, list[Numbers]]]:
-    """Yield ends, or sources, with the best value of each measure. A node may come again."""
+    """Yield end nodes (sources, if ``by_source``) with each measure's best value.
+
+    A node may be yielded more than once.
+    """
     subgraph = replace(paths.subgraph, relationships=np.arange(len(paths.subgraph.targets)))
     starts, goals = paths.sources, paths.ends
     if by_source:
@@ -85,7 +90,7 @@ def best_of_walks(
 
 
 def _turned(fold: Fold, paths: PathSet) -> Fold:
-    """The fold for walks from the ends to the sources."""
+    """Reverse a fold, for a search that goes from the end nodes to the sources."""
     first = fold.neutral(int(paths.ends.sum())) if fold.last is None else fold.last[paths.ends]
     last = np.zeros(len(paths.ends), dtype=fold.first.dtype)
     last[paths.sources] = fold.first
@@ -179,7 +184,7 @@ def _present(values: Numbers) -> BoolArray:
 
 
 def _typed(values: Numbers) -> Numbers:
-    """Numbers without nulls as integers or floats, unless they have both."""
+    """Convert an object array without nulls to integers or floats, unless it mixes the two."""
     types = {*map(type, values)} if values.dtype == object else set()
     return values.astype(types.pop()) if len(types) == 1 else values
 

@@ -35,22 +35,23 @@ __all__ = [
 ]
 
 NO_PAIRS: IntArray = np.zeros(0, dtype=np.int64)
-# The pairs of the latest levels are kept apart until they are so many. Otherwise a search along a
-# chain would copy all that it has seen for every step.
+# Recently visited (search, node) pairs stay in a separate array, up to this number. Otherwise a
+# search along a chain would copy its whole visited set at every step.
 _RECENT_PAIRS_MAX = 4_096
-# A search that waits for a level counts as so many relationships.
+# The cost, in relationships, of keeping one search waiting while the shared side takes a step.
 _WAITING_COST = 1 / 8
-# Work is counted in pairs here, and a level costs this many besides its own.
+# The fixed cost of one level, in units of the work for one (search, node) pair.
 _LEVEL_PAIRS = 512
-# Searches go on one by one once each has cost this much, or a quarter of it if they are deep.
+# A batch is split into single searches once its work per search reaches this number of pairs. For
+# deep searches, a quarter of that is enough.
 _ALONE_PAIRS = 8_192
 
-# Takes the rows that some steps belong to, the nodes left, the relationships and the nodes reached.
+# Tests steps for many rows. It takes each step's input row, left node, relationship and right node.
 RowTest = Callable[[IntArray, IntArray, IntArray, IntArray], BoolArray | None]
 
 
 def searches_max(root: GraphReads) -> int:
-    """The number of rows that can search together without an overflow of their pairs."""
+    """The most rows that can search together before ``search * width + node`` could overflow."""
     return max((1 << 60) // max(root.next_node_id, 1), 1)
 
 
@@ -58,8 +59,8 @@ def searches_max(root: GraphReads) -> int:
 class Origins:
     """Where searches begin: trails of equal length, whose relationships they must not use."""
 
-    rows: IntArray  # of the chunk
-    nodes: IntArray  # at which the trails end
+    rows: IntArray  # the input row of each trail
+    nodes: IntArray  # the last node of each trail
     used: Matrix
 
     @staticmethod
@@ -138,7 +139,7 @@ class Stepper:
 
 
 class BatchCost:
-    """Tells when searches that run together had better run one by one."""
+    """Tracks the cost of a batch of searches, to decide when they should run one by one."""
 
     __slots__ = ("_levels", "_pairs")
 
@@ -146,7 +147,7 @@ class BatchCost:
         self._levels, self._pairs = 0, 0.0
 
     def add_level(self, pairs: int, searches: int) -> None:
-        """Count a level, for which ``searches`` separate searches would have to run otherwise."""
+        """Count a level with ``pairs`` pairs, whose cost is shared by ``searches`` searches."""
         self._levels += 1
         self._pairs += (_LEVEL_PAIRS + pairs) / max(searches, 1)
 
@@ -160,7 +161,11 @@ class BatchCost:
 
 
 class Frontiers:
-    """The latest level of each search: ``pairs``, ascending, and their two parts."""
+    """The current frontiers of many searches.
+
+    ``pairs`` has the sorted values ``search * width + node``. ``searches`` and ``nodes`` have the
+    same pairs, decoded.
+    """
 
     __slots__ = (
         "_backwards",
@@ -188,7 +193,7 @@ class Frontiers:
         self.pairs = self.searches * stepper.width + self.nodes
 
     def remember(self) -> None:
-        """Keep later levels from coming back to the pairs of this one."""
+        """Mark the current frontier as visited, so that later levels do not return to it."""
         self._held.add(self.pairs.nbytes)
         self._recent = _merged(self._recent, self.pairs)
         if len(self._recent) > _RECENT_PAIRS_MAX:
@@ -200,7 +205,7 @@ class Frontiers:
         return found | among(pairs, self._older) if len(self._older) else found
 
     def advance(self) -> None:
-        """Go on to the next level. There must be a pair to go on from."""
+        """Expand to the next level. The frontier must not be empty."""
         stepper = self._stepper
         steps = stepper.follow(self._origins, self.searches, self.nodes, backwards=self._backwards)
         parts = [distinct(searches * stepper.width + nodes) for searches, _, nodes in steps]
@@ -252,7 +257,10 @@ class Frontiers:
 
 
 def _sorted_by_level(nodes: IntArray, depths: IntArray, width: int) -> IntArray:
-    """Sort the nodes of each depth, as a batch and generated code give them. ``depths`` ascend."""
+    """Sort nodes by id within each depth, to match batches and generated code.
+
+    ``depths`` must be sorted.
+    """
     if len(nodes) and (depths.item(-1) + 1) * width >= 1 << 63:
         return nodes[np.lexsort((nodes, depths))]
     levels = depths * width
@@ -278,7 +286,8 @@ def distances_between(
     if len(found) == 1:
         return _distances_alone(stepper, origins, targets, limits * going, found)
     sides = [Frontiers(stepper, origins), Frontiers(stepper, origins, targets)]
-    common, owners = 1, np.arange(len(found))  # that side, and the search of each origin in it
+    # ``common`` is the index of the shared side. ``owners`` has each origin's search on that side.
+    common, owners = 1, np.arange(len(found))
     if not origins.length and stepper.alike:
         starts, ends = distinct(origins.nodes), distinct(targets)
         common, nodes = (0, starts) if len(starts) < len(ends) else (1, ends)
@@ -287,7 +296,7 @@ def distances_between(
         sides[common] = Frontiers(stepper, some, nodes if common else None)
     shared, own = sides[common], sides[1 - common]
     # The shared side has few relationships, but each of its steps keeps all searches waiting. That
-    # counts against it, so that the other side gets its turn, and finds its dead ends.
+    # waiting is added to its cost, so that the other side gets turns and finds its dead ends.
     waiting, waited = (len(found) - len(shared.nodes)) * _WAITING_COST, [0.0, 0.0]
     start_count = len(sides[0].nodes)
     for side in sides:

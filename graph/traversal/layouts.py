@@ -1,13 +1,14 @@
 """Reads all relationships of some types into a subgraph, and caches it between statements.
 
-A layout is kept under the version of its types (``GraphReads.topology_version``). So a write of
-those types ends it, also one of the reader's own transaction, and no other write does. A layout
-with a filter or weights also ends when a property of any relationship is written. If those read
-nodes, it ends when a label or a property of any node is written, too.
+A cache entry is called a *layout*. It is keyed by the version of its relationship types
+(``GraphReads.topology_version``). So a write of those types invalidates it, even in the reader's
+own transaction, and other writes do not. A layout with a filter or weights is also invalidated when
+any relationship property is written. If the filter or weights read nodes, so does a write of any
+label or node property.
 
-The layout of a restricted user is read through that user's view. It is kept under the restrictions,
-which include the values of ``username()`` and ``roles()``, until any label changes. If a privilege
-tests a value, the layout also ends when any property is written.
+The layout of a restricted user is read through that user's view. Its key includes the restrictions,
+with the values of ``username()`` and ``roles()``, and any change of a label invalidates it. If a
+privilege tests a value, any write of a property invalidates it, too.
 """
 
 from __future__ import annotations
@@ -28,7 +29,8 @@ from rayft.graph.traversal.subgraph import NO_IDS, Subgraph, stable_order
 __all__ = ["Layout", "Way", "layout_of", "read_subgraph"]
 
 _PAGE_ROWS = 65_536
-# The number of layouts for one version: directions, filters and weights.
+# The maximum number of cached subgraphs for one version of some relationship types. They differ in
+# direction, filter or weights.
 _LAYOUTS_MAX = 16
 
 
@@ -40,12 +42,12 @@ class Way(NamedTuple):
 
 
 class Layout:
-    """Holds a subgraph until the cache drops it. ``debt`` is the work done for lack of it."""
+    """A cache entry for a subgraph. ``debt`` is the work that searches have done without it."""
 
     __slots__ = ("__weakref__", "debt", "epochs", "subgraph")
 
     def __init__(self, epochs: tuple[object, ...] = ()) -> None:
-        self.epochs = epochs  # of the properties and labels that the subgraph depends on
+        self.epochs = epochs  # the versions of the properties and labels that it depends on
         self.subgraph: Subgraph | None = None
         self.debt = 0
 
@@ -67,7 +69,7 @@ _LAYOUTS: WeakKeyDictionary[object, dict[Hashable, Layout]] = WeakKeyDictionary(
 def layout_of(
     root: GraphReads, ways: tuple[Way, ...], variant: Hashable = None, *, reads_nodes: bool = False
 ) -> Layout:
-    """The cache's entry for some ways. ``variant`` identifies a filter and weights."""
+    """The cache entry for some types and directions. ``variant`` identifies filter and weights."""
     names = tuple([name for way in ways for name in way.types or ()])
     stored, restrictions = stored_root(root), root.restrictions
     rules = rules_by_data(root)
@@ -80,9 +82,10 @@ def layout_of(
         stored.node_columns.epoch if reads_nodes or tests_values else None,
     )
     version = stored.topology_version(None if any(way.types is None for way in ways) else names)
-    if version is None or stored.epoch in epochs:  # in its own epoch, a root writes in place
+    # Do not cache data of the root's current epoch, which the root may still change in place.
+    if version is None or stored.epoch in epochs:
         return Layout()
-    # Forks may give one name different numbers, so the key has the numbers.
+    # Forked roots may give one type name different ids, so the key includes the ids.
     key = ways, tuple(map(root.type_id, names)), variant, restrictions
     layouts = _LAYOUTS.get(version, {})
     if (layout := layouts.get(key)) is None or layout.epochs != epochs:
@@ -95,7 +98,7 @@ def layout_of(
 
 
 def read_subgraph(root: GraphReads, ways: tuple[Way, ...], budget: SearchBudget) -> Subgraph:
-    """Read all steps of some ways, in the order in which an expansion gives them."""
+    """Read all relationships of some types and directions, in the order of an expansion."""
     parts: list[Edges] = []
     for direction, types in ways:
         sources, ids, targets = map(np.concatenate, zip(*_pages(root, types, budget), strict=True))

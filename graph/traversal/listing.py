@@ -1,7 +1,8 @@
 """Lists paths one step at a time, in plain Python.
 
-A level of trails costs dozens of NumPy calls, however few they are. Along a chain, that is all of
-the time. ``NarrowTrails`` therefore takes over from the operators while the trails are few.
+Extending trails by one level costs dozens of NumPy calls, however few the trails are. Along a
+chain, that overhead dominates. ``NarrowTrails`` therefore takes over from the operators while the
+trails are few.
 """
 
 from __future__ import annotations
@@ -57,9 +58,9 @@ class StepAllowance:
 class NarrowTrails:
     """Extends a few trails of one length level by level, until they end or become many.
 
-    The trails have the relationships ``earlier``, and end at ``nodes``. They have the first
-    *places*, and each longer trail gets the next one. ``repeats``: they are walks, which may use a
-    relationship again.
+    The initial trails have the relationships ``earlier``, and end at ``nodes``. Every trail has a
+    number, its *place*: the initial trails come first, and each new trail gets the next number.
+    With ``repeats`` they are walks, which may use a relationship again.
     """
 
     def __init__(
@@ -69,12 +70,12 @@ class NarrowTrails:
         self._held = HeldMemory(network.budget)
         self._held.add(_EARLIER_STEP_BYTES * earlier.size)
         self._earlier_sets = [set(trail) for trail in earlier.tolist()]
-        # For each relationship in any trail, the first place that has it.
+        # For each relationship in use, the number of the first trail that contains it.
         self._first_use: dict[int, int] = dict.fromkeys(earlier.ravel().tolist(), 0)
-        # For each place: the trail that it extends, its last relationship, and its first place.
+        # For each trail: the trail that it extends, its last relationship, and its initial trail.
         self._parents, self._relationships = [-1] * len(nodes), [-1] * len(nodes)
         self._origins = [*range(len(nodes))]
-        self.frontier = nodes  # where the longest trails end; they have the last places
+        self.frontier = nodes  # the end nodes of the longest trails, which are numbered last
         self.length = int(earlier.shape[1])
         self.is_wide = False
 
@@ -83,7 +84,7 @@ class NarrowTrails:
         return len(self._parents)
 
     def origins(self, first: int) -> IntArray:
-        """For the places from ``first`` on, the given trail that each begins with."""
+        """For each trail from number ``first`` on, the initial trail that it extends."""
         if len(self._earlier) == 1:
             return np.zeros(self.count - first, dtype=np.int64)
         return np.array(self._origins[first:], dtype=np.int64)
@@ -111,7 +112,7 @@ class NarrowTrails:
         return nodes, lengths if sizes.count(1) == len(sizes) else lengths.repeat(sizes)
 
     def _chain(self, subgraph: Subgraph, position: int, steps_max: int) -> IntArray:
-        """Extend the only trail for as long as it has one way on, and return its new positions.
+        """Extend the only trail while its end has exactly one edge; return the nodes added.
 
         Does nothing if one of those relationships has been met before.
         """
@@ -198,9 +199,10 @@ class NarrowTrails:
 def simple_paths_between(
     network: Network, source: int, target: int, length_max: int
 ) -> Iterator[PathRef]:
-    """All paths without a repeated node, depth first, with the last step of a node first.
+    """Yield all paths without a repeated node, depth first, taking a node's last step first.
 
-    Unless the steps are few, one is taken only if the target can still be reached in time.
+    A small search runs without pruning. A larger one takes a step only if the target can still be
+    reached within ``length_max``.
     """
     if source == target:
         return iter([PathRef((source,), ())])

@@ -24,8 +24,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["ManySearches"]
 
-# Relationships that the searches may follow: for each row, and in all. Each takes so many bytes
-# while its level is sorted.
+# Limits on the relationships that the searches may follow, per row and in total. ``_ENTRY_BYTES``
+# is the memory for each relationship while its level is sorted.
 _ROW_ENTRIES_MAX = 4_096
 _ENTRIES_MAX = 1 << 19
 _ENTRY_BYTES = 128
@@ -50,12 +50,13 @@ class _SearchSide(Frontiers):
             rows = rows[first]
         super().__init__(stepper, Origins.at(rows, nodes), nodes if backwards else None)
         self._every = every
-        # Each has three rows: ascending pairs, the relationships to them, and the nodes before.
+        # Each level is a matrix with three rows: the sorted (search, node) pairs, the relationship
+        # that reached each pair, and the previous node.
         self.levels: list[IntArray] = []
         self.remember()
 
     def serve(self, rows: IntArray) -> int:
-        """Go on only for these rows. Returns how many relationships the next step follows."""
+        """Keep only the searches of ``rows``; return the relationship count of the next step."""
         wanted = np.zeros(len(self._origins.rows), dtype=np.bool_)
         wanted[self.of_row[rows]] = True
         self.keep(wanted)
@@ -88,7 +89,7 @@ class _SearchSide(Frontiers):
         return self.of_row[rows] * self._stepper.width + nodes
 
     def reached(self, pairs: IntArray, rows: IntArray) -> Iterator[tuple[IntArray, IntArray]]:
-        """Each row with each node that its search has among ascending ``pairs``, in pieces."""
+        """Yield batches of (row, node) for the nodes of each row's search in sorted ``pairs``."""
         width = self._stepper.width
         bounds = pairs.searchsorted(np.arange(len(self._origins.rows) + 1) * width)
         starts, counts = bounds[self.of_row[rows]], np.diff(bounds)[self.of_row[rows]]
@@ -98,7 +99,7 @@ class _SearchSide(Frontiers):
             yield rows[piece].repeat(counts[piece]), pairs[index] % width
 
     def back(self, rows: IntArray, walks: Walks, depth: int) -> Iterator[Found]:
-        """The walks, which end at nodes of the level ``depth``, led on to this side's origins."""
+        """Extend walks that end at level ``depth`` back to this side's start nodes."""
         stack: list[Iterator[Found]] = [iter([(rows, walks)])]
         while stack:
             found = next(stack[-1], None)
@@ -157,7 +158,7 @@ class ManySearches:
         room = stepper.budget.left_bytes // _ENTRY_BYTES
         self._entries_left = min(_ROW_ENTRIES_MAX * len(rows), _ENTRIES_MAX, room)
         self._cost = BatchCost()
-        self.waiting = rows[:0]  # the rows that were given up; nothing has come for them
+        self.waiting = rows[:0]  # the abandoned rows, for which no path has been yielded
 
     def between(self, sources: IntArray, targets: IntArray) -> Iterator[Found]:
         """The paths from each source to its target, which is another node."""
@@ -182,7 +183,7 @@ class ManySearches:
             going = going[is_open[going]]
 
     def everywhere(self, origins: IntArray, *, backwards: bool) -> Iterator[Found]:
-        """The paths between each origin and all nodes, as the pattern reads."""
+        """Yield the shortest paths between each origin and all nodes, in pattern order."""
         stepper, side = self._stepper, self._side(origins, backwards=backwards)
         rows = np.arange(len(origins))
         while len(side.pairs) and len(side.levels) != stepper.maximum:
@@ -212,7 +213,7 @@ class ManySearches:
     def _meetings(
         self, ahead: _SearchSide, back: _SearchSide, going: IntArray
     ) -> Iterator[tuple[IntArray, IntArray]]:
-        """Rows with the nodes that both of their frontiers have. The smaller one is looked up."""
+        """Yield (rows, nodes) where a row's frontiers meet. The smaller probes the larger."""
         fewer = ahead.sizes(going) <= back.sizes(going)
         for small, large, chosen in ((ahead, back, going[fewer]), (back, ahead, going[~fewer])):
             for rows, nodes in small.reached(small.pairs, chosen):

@@ -24,9 +24,10 @@ _ELEMENT_BYTES = 160
 
 
 class MeetingPaths:
-    """Joins the paths from the only source of ``first`` with those from a position of ``second``.
+    """Joins the paths from the only source of ``first`` with those from ``partner`` in ``second``.
 
-    Each kind has a minimum length of 0 or 1. ``lengths`` measures the joined ``paths``.
+    Both halves have a minimum length of 0 or 1. ``paths`` is the set of joined paths, and the fold
+    ``lengths`` computes their lengths.
     """
 
     def __init__(self, first: PathSet, second: Subgraph, partner: int, minimum: int) -> None:
@@ -35,7 +36,8 @@ class MeetingPaths:
         shift = len(own.nodes)
         there = second.positions(own.nodes)
         common = (first.ends & (there >= 0)).nonzero()[0]
-        # A part that needs a step gets a copy of its source, from which no path can cross.
+        # A half with minimum length 1 starts at a copy of its source. The copy has no edge to the
+        # other subgraph, which forces at least one step.
         start, end = shift + len(second.nodes), shift + len(second.nodes) + 1
         leaving = np.arange(own.offsets[source], own.offsets[source + 1])
         arriving = np.arange(second.offsets[partner], second.offsets[partner + 1])

@@ -20,7 +20,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["meeting_nodes"]
 
-# The labels that are no entry: none yet, no bottleneck, and the steps to the two sources.
+# A label is usually the number of a bottleneck edge. The special labels mean: not reached, no
+# bottleneck, and the virtual edge to the first or to the second source.
 _UNREACHED, _FREE, _FIRST, _SECOND = -1, -2, -3, -4
 _ENTRIES_PER_CHECK = 1 << 14
 
@@ -52,7 +53,7 @@ def _without_bottleneck(
     tails, heads = subgraph.sources(), subgraph.targets
     leaves = components.take(tails) != components.take(heads)
     entries = stable_order(2 * components.take(tails) + leaves)
-    # The entries within one component form a run, and all others have the key -1.
+    # An edge within a component has that component as its key. Edges between components have -1.
     keys = np.where(leaves, -1, components.take(tails)).take(entries)
     steps = zip(keys.data, tails[entries].data, entries.data, heads[entries].data, strict=True)
     for key, run in groupby(steps, itemgetter(0)):
@@ -75,7 +76,7 @@ def _without_bottleneck(
 def _label_component(
     labels: list[int], following: dict[int, list[tuple[int, int]]], budget: SearchBudget
 ) -> None:
-    """Spread the labels through a component, and do so again as long as that frees a node."""
+    """Propagate labels in a component, repeating while more nodes prove free of bottlenecks."""
     given = {node: labels[node] for node in following if labels[node] != _UNREACHED}
     while True:
         spread, freed, queue = given.copy(), [], [*given]

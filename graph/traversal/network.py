@@ -32,7 +32,7 @@ PIECE_ENTRIES_MAX = 1 << 17
 # Steps in plain Python look at the deadline after this much work.
 _CHECK_WORK = 200_000
 _NARROW_STEP_WORK = 4_000
-# Importing SciPy takes a third of a second, so only a search of this much work does that.
+# Importing SciPy takes a third of a second, so a search imports it only after this amount of work.
 _IMPORT_WORK = 8_000_000
 
 
@@ -48,7 +48,7 @@ class Network:
 
     def __init__(self, budget: SearchBudget) -> None:
         self.budget = budget
-        self.work = 0  # of all searches in this network so far
+        self.work = 0  # the total work of all searches in this network so far
         self._check_at = _CHECK_WORK
 
     @property
@@ -61,7 +61,7 @@ class Network:
         raise NotImplementedError
 
     def expand(self, nodes: IntArray) -> Iterable[Edges]:
-        """The steps from ``nodes``, in one or more pieces: places, relationships, neighbours."""
+        """Yield the steps from ``nodes`` in batches: (indices, relationships, neighbours)."""
         raise NotImplementedError
 
     def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
@@ -81,7 +81,7 @@ class Network:
         raise NotImplementedError
 
     def dense_bound(self) -> int | None:
-        """A number above all nodes, if it is not much larger than the number of nodes."""
+        """An exclusive upper bound on the node ids; None if the ids are too sparse for an array."""
         return None
 
     def compact(self, more_work: int = 0) -> SubgraphNetwork | None:
@@ -105,9 +105,10 @@ class Network:
 
 
 class SubgraphNetwork(Network):
-    """The steps of a subgraph. Its nodes are positions, and its relationships are entries.
+    """A network over a ``Subgraph``. Nodes and relationships are indices into its arrays, not ids.
 
-    ``is_isolated``: no heartbeat depends on this process, so SciPy may search a graph of any size.
+    ``is_isolated`` says that this process sends no Raft heartbeats, so that a long call of SciPy is
+    harmless.
     """
 
     narrow_nodes_max = 32
@@ -165,7 +166,7 @@ class SubgraphNetwork(Network):
         return self._reversed
 
     def over(self, subgraph: Subgraph) -> SubgraphNetwork:
-        """A network with the same limits for a subgraph that is held for it."""
+        """A network with the same limits over another subgraph, whose memory it charges."""
         network = SubgraphNetwork(subgraph, self.budget, is_isolated=self._is_isolated)
         network.held.add(subgraph.size_bytes)
         return network

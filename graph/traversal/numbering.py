@@ -1,8 +1,8 @@
 """Numbers the nodes that a search has met, in the order in which it met them.
 
-A search keeps its data in arrays by these numbers, so its memory follows the part of the graph that
-it reaches. The numbers lie in a dictionary. They move to a table by id only if the ids are dense,
-and the search is so large that clearing the table costs little beside it.
+A search indexes its arrays by these numbers, so its memory is proportional to the part of the graph
+that it reaches. The numbers are kept in a dictionary. They move to an array indexed by id only if
+the ids are dense, and the search is large enough that zeroing the array costs comparatively little.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class NodeNumbers:
         return new
 
     def add(self, nodes: IntArray) -> IntArray:
-        """Add nodes, and return the ascending places at which a new one first stands."""
+        """Add nodes, and return the sorted index of each new node's first occurrence."""
         table = self._table_for(len(nodes))
         if table is None and len(nodes) > PIECE_ENTRIES_MAX:  # other threads must get their turn
             half = len(nodes) // 2
@@ -103,7 +103,7 @@ class NodeNumbers:
             self._charged = self.count
 
     def _table_for(self, lookups: int) -> Positions | None:
-        """The table, which is made now if that pays with these further lookups."""
+        """The array of numbers by id, or None. It is built once enough lookups justify it."""
         if self._table is not None:
             return self._table
         self._lookups += lookups

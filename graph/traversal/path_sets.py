@@ -37,16 +37,17 @@ EXACT_FLOAT_MAX = 2.0**53
 
 
 class MustListError(Exception):
-    """A method does not apply to this graph or to these values, so the paths must be listed."""
+    """An algorithm does not apply to this graph or these values, so paths must be enumerated."""
 
 
 @dataclass(frozen=True, slots=True)
 class PathSet:
     """The paths from ``sources`` to ``ends`` that have ``minimum`` to ``maximum`` steps.
 
-    ``sources`` are positions; one that is repeated has its paths again. ``ends`` is a mask of the
-    positions. A walk of at most ``maximum`` steps leads to each end, and over each entry; that to
-    an end has a step unless ``minimum`` is 0.
+    ``sources`` are node positions in ``subgraph``. The paths of a repeated source count once for
+    each occurrence. ``ends`` is a mask over the nodes. Every end and every edge must lie on a walk
+    of at most ``maximum`` steps from a source. Unless ``minimum`` is 0, the walk to an end must
+    have at least one step.
 
     ``unique`` says what a path may not repeat. In an ``undirected`` subgraph, a
     relationship may have an entry at each of its nodes.
@@ -60,7 +61,7 @@ class PathSet:
     unique: Unique
     undirected: bool
     budget: SearchBudget
-    held: HeldMemory | None = None  # for the subgraph, and for the arrays of a method
+    held: HeldMemory | None = None  # the charge for the subgraph and for working arrays
 
     def hops_to_ends(self) -> FloatArray:
         """The distance from each position to the nearest end; infinite if there is no way."""
@@ -74,10 +75,11 @@ class PathSet:
 
 @dataclass(frozen=True, slots=True)
 class Fold:
-    """Combines a value of a path's source, of each of its entries, and perhaps of its end.
+    """A sum, product, minimum or maximum over the values along a path.
 
-    ``operator`` is a key of ``UFUNCS``. ``first`` has a value for each source of the path set,
-    ``terms`` for each entry, and ``last`` for each position. A null makes the result null.
+    ``operator`` is a key of ``UFUNCS``. ``first`` has a value for each source of the path set, and
+    ``terms`` for each edge. ``last``, if given, has a value for each node, which applies where a
+    path ends. A null makes the result null.
     """
 
     operator: str
@@ -86,7 +88,7 @@ class Fold:
     last: Numbers | None = None
 
     def neutral(self, count: int) -> Numbers:
-        """Copies of the value that changes no result."""
+        """An array of ``count`` copies of the operator's identity element."""
         return np.full(count, {"+": 0, "*": 1, "min": np.inf, "max": -np.inf}[self.operator])
 
     @property

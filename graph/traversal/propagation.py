@@ -1,7 +1,8 @@
-"""Dynamic programming over a graph without cycles: one pass through its moves for each value.
+"""Dynamic programming over an acyclic graph of states, with one pass over its edges per value.
 
-The passes are plain Python. So they take the same time for a move in a deep graph as in a wide one,
-and integers stay exact. A state to which no path with a value leads has None.
+The edges are called *moves*. The passes are plain Python, so a move takes the same time in a deep
+graph as in a wide one, and integers stay exact. A state has the value None if no path with a
+non-null value reaches it.
 """
 
 from __future__ import annotations
@@ -26,12 +27,13 @@ _Seeds = Iterable[tuple[int, float]]
 COMBINE: dict[str, Callable[[float, float], float]] = {"+": add, "*": mul, "min": min, "max": max}
 _MOVES_PER_CHECK = 1 << 15
 _VALUE_BYTES = 48
-# A larger integer becomes a float. The number of paths in a history has thousands of digits.
+# A larger integer becomes a float, because the number of paths in a graph such as a commit history
+# can have thousands of digits.
 _EXACT_MAX = 1 << 128
 
 
 class Moves(NamedTuple):
-    """Moves between ``states`` states, each over an entry of a subgraph.
+    """The edges of a graph with ``states`` states. Move ``i`` follows subgraph edge ``entries[i]``.
 
     For a pass, all moves to a state must come before all moves from it.
     """
@@ -93,7 +95,7 @@ def propagate_best(
 
 
 def propagate_products(moves: Moves, seeds: _Seeds, terms: Numbers, budget: SearchBudget) -> Values:
-    """For each state, the sum of the products along the paths to it. Ones count the paths."""
+    """For each state, the sum of the products along its paths. With all ones, this counts paths."""
     values: Values = [None] * moves.states
     for state, value in seeds:
         values[state] = value if (known := values[state]) is None else known + value
@@ -109,7 +111,7 @@ def propagate_products(moves: Moves, seeds: _Seeds, terms: Numbers, budget: Sear
 def propagate_sums(
     moves: Moves, seeds: _Seeds, terms: Numbers, budget: SearchBudget
 ) -> tuple[list[float], list[float]]:
-    """For each state, the number of the paths to it that have a sum, and the total of those."""
+    """For each state, the number of its paths whose sum is not null, and the total of the sums."""
     counts: list[float] = [0] * moves.states
     totals = counts.copy()
     for state, value in seeds:

@@ -25,8 +25,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["PathTest", "Relaxation", "grown"]
 
-# Decides on steps by the paths before them. It gets the tree of all labels, and for each step the
-# label that it extends, its relationship and the node reached.
+# A test of steps that depends on the path so far. It gets the tree of all paths found (labels), and
+# for each step the label that it extends, its relationship and the node reached.
 PathTest = Callable[[SearchTree, IntArray, IntArray, IntArray], BoolArray]
 _Number = TypeVar("_Number", np.int64, np.float64)
 
@@ -49,8 +49,8 @@ def grown(array: npt.NDArray[_Number], size: int, fill: float) -> npt.NDArray[_N
 class Relaxation:
     """A search from one node. It ends when all ``targets`` have their least cost.
 
-    ``by_length``: round ``r`` finds the paths of ``r`` steps. ``ties``: paths that cost as much as
-    the dearest target are extended, too.
+    With ``by_length``, round ``r`` finds the paths of ``r`` steps. With ``ties``, paths that cost
+    exactly as much as the most expensive target are extended, too.
     """
 
     def __init__(
@@ -106,7 +106,7 @@ class Relaxation:
         self.rounds += 1
 
     def _target_cost(self) -> float:
-        """The cost of the dearest target, or NaN while one has not been reached."""
+        """The highest cost among the targets, or NaN while any target is unreached."""
         if self._targets is None:
             return np.nan
         return float(self._least.take(self._targets).max(initial=0))
@@ -138,7 +138,7 @@ class Relaxation:
         self._count = stop
 
     def labels(self) -> SearchTree:
-        """The tree of all labels, in which a node may have several places."""
+        """The tree of all paths that were once the cheapest. A node may occur in it repeatedly."""
         labels, costs = self._labels[:, : self._count], self._costs[: self._count]
         links = ParentLinks(labels[_PARENT], labels[_RELATIONSHIP].take)
         budget = self._network.budget

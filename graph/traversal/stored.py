@@ -36,19 +36,21 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["StepRules", "StoredNetwork", "expand_pieces"]
 
-# The work of building a subgraph: at least, for each of its entries, and for each relationship of
-# any type that the scan passes. Then the work of evaluating the rules for an entry.
+# The work of building a subgraph, in this order: the fixed cost, the cost per edge, the cost per
+# scanned relationship of any type, and the cost per edge of evaluating filter and weight.
 _BUILD_WORK_MIN, _BUILD_WORK, _SCAN_WORK, _RULE_WORK = 500_000, 45, 1, 20
-# The work of earlier statements counts for this fraction towards a subgraph.
+# This fraction of earlier statements' work counts towards the cost of building a subgraph.
 _DEBT_SHARE = 1 / 4
-# The memory that an entry takes while a subgraph is built, and the most entries of one.
+# The memory per edge while a subgraph is built, and the maximum number of edges in a subgraph.
 _BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
-# A narrow step reads ahead up to this many nodes or entries, and keeps this many entries.
+# A plain Python step prefetches up to ``_AHEAD_NODES`` nodes or ``_AHEAD_ENTRIES`` edges. The cache
+# of prefetched edges is cleared when it exceeds ``_KNOWN_ENTRIES_MAX``.
 _AHEAD_NODES, _AHEAD_ENTRIES, _KNOWN_ENTRIES_MAX = 48, 256, 8_192
-# While the store has no flat copy, a step with arrays costs this many times more, and so a frontier
-# is narrow up to more nodes.
+# While the store has no flat copy of the adjacency lists, a step with arrays costs
+# ``_SCATTERED_FACTOR`` times more. Plain Python then handles frontiers of up to
+# ``_SCATTERED_NARROW_NODES`` nodes.
 _SCATTERED_FACTOR, _SCATTERED_NARROW_NODES = 4, 240
-# Ids are dense if there are at most this many for each node, beyond the first few.
+# Ids count as dense if the next id is at most ``_IDS_PER_NODE * node_count + _SPARE_IDS``.
 _IDS_PER_NODE, _SPARE_IDS = 8, 1 << 14
 
 _StepTest = Callable[[IntArray, IntArray, IntArray], BoolArray | None]
@@ -77,9 +79,10 @@ class StepRules:
 
 
 class StoredNetwork(Network):
-    """The steps along some ``ways`` that the ``rules`` allow. Nodes and relationships are ids.
+    """A network that reads the store. Its nodes and relationships are ids.
 
-    ``backwards``: the rules see each step from its end to its beginning.
+    ``ways`` has the types and directions to follow, and ``rules`` the filter and the weights. With
+    ``backwards``, the two nodes of a step are swapped before they are passed to the rules.
     """
 
     def __init__(
@@ -110,7 +113,7 @@ class StoredNetwork(Network):
         self._reversed: StoredNetwork | None = None
         self._compact: SubgraphNetwork | None = None
         self._layouts: tuple[Layout, Layout] | None = None  # without the rules, and with them
-        self._compact_at = 0.0  # the work at which a subgraph is due
+        self._compact_at = 0.0  # the amount of work after which a subgraph is built
         self._reported_work = 0
 
     def reversed(self) -> StoredNetwork:
@@ -174,7 +177,7 @@ class StoredNetwork(Network):
             yield places, relationships, neighbours
 
     def unfiltered(self, nodes: IntArray) -> Iterator[Edges]:
-        """Like ``expand``, with the steps that the rules forbid."""
+        """Like ``expand``, but without applying the filter."""
         if len(self.ways) == 1 or not len(nodes):
             yield from expand_pieces(self.root, nodes, *self.ways[0])
             return
@@ -226,7 +229,7 @@ class StoredNetwork(Network):
         return self._load(node, 1)
 
     def _load(self, first: int, nodes_max: int) -> WeightedSteps:
-        """Evaluate the rules for the steps of a node, and for those of the nodes after it."""
+        """Evaluate filter and weights for a node's steps, and prefetch those of nearby nodes."""
         incidents = self._surroundings(first, nodes_max)
         nodes = np.fromiter(incidents, np.int64, len(incidents))
         places = np.arange(len(nodes)).repeat([len(ids) for ids, _ in incidents.values()])
@@ -293,7 +296,7 @@ class StoredNetwork(Network):
         return self._compact
 
     def _find_layouts(self) -> tuple[Layout, Layout]:
-        """Look into the cache, and work out when building what it lacks will be due."""
+        """Look up the cached subgraphs, and compute after how much work to build a missing one."""
         root, rules = self.root, self.rules
         plain = ruled = layout_of(root, self.ways)
         if rules is not None:
@@ -313,7 +316,10 @@ class StoredNetwork(Network):
         return self._layouts
 
     def _entries_max(self) -> int:
-        """The number of steps with hidden and forbidden ones, which only chooses the method."""
+        """An upper bound on the number of steps, including hidden and filtered ones.
+
+        It affects only the choice of the search method, and no result.
+        """
         root, total = stored_root(self.root), 0
         for direction, types in self.ways:
             count = root.relationship_count if types is None else sum(map(root.type_count, types))

@@ -1,8 +1,8 @@
 """A part of the graph in compressed sparse rows (CSR), with its nodes numbered from 0.
 
-The number of a node is its *position*. An *entry* is a relationship in the direction in which a
-search follows it. The entries of a node keep the order in which the store expands them, so a search
-visits the same nodes in the same order here and there.
+The number of a node is its *position*. An *entry* is an edge: a relationship in the direction in
+which a search follows it. The entries of a node keep the order in which the store expands them, so
+a search visits the nodes in the same order in a subgraph as in the store.
 """
 
 from __future__ import annotations
@@ -34,8 +34,8 @@ FloatArray = npt.NDArray[np.float64]
 Positions = npt.NDArray[np.signedinteger[Any]]
 
 NO_IDS: IntArray = np.zeros(0, dtype=np.int64)
-# SciPy's searches hold the interpreter lock. With this many nodes and entries, a call ends within
-# about a tenth of a second. A search by weight takes several times as long for each.
+# The maximum number of nodes plus edges for one call of SciPy, which holds the GIL. At this size a
+# call takes about a tenth of a second. A weighted search is several times slower per element.
 _CALL_SIZE_MAX = 2_500_000
 _WEIGHTED_CALL_SIZE_MAX = 600_000
 _PAGE_ENTRIES = 1 << 15
@@ -107,7 +107,7 @@ class Subgraph:
         return np.arange(len(self.nodes)).repeat(self.offsets[1:] - self.offsets[:-1])
 
     def entries_of(self, positions: IntArray) -> tuple[IntArray, IntArray]:
-        """All entries of some positions: for each, its place in ``positions``, and its number."""
+        """The edges that leave ``positions``, as (index into ``positions``, edge number)."""
         starts = self.offsets.take(positions).astype(np.int64)
         counts = self.offsets[1:].take(positions) - starts
         return np.arange(len(positions)).repeat(counts), spans(starts, counts)
@@ -123,7 +123,7 @@ class Subgraph:
         return self.offsets[1:].take(positions) - self.offsets.take(positions)
 
     def leaving(self, positions: IntArray) -> Subgraph:
-        """The entries of some ascending positions without weights, and the nodes at their ends."""
+        """The unweighted subgraph of the edges that leave the sorted nodes ``positions``."""
         counts = self.degrees(positions)
         entries = spans(self.offsets.take(positions).astype(np.int64), counts)
         kept, numbers = numbered(np.concatenate((positions, self.targets.take(entries))))

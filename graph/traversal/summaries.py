@@ -33,18 +33,18 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["Summary", "SummaryRequest", "counted_steps", "steps_on_paths", "summarise"]
 
-# No partial result below this bound has overflowed, even if floats have estimated it.
+# An integer result below this bound cannot have overflowed, even if it was estimated with floats.
 _SAFE_MAGNITUDE = 2.0**62
 # The count of a row with more paths than an integer can hold.
 _TOO_MANY = -1
 
 
 class SummaryRequest(NamedTuple):
-    """What is asked of some paths.
+    """Specifies which aggregates to compute over a set of paths.
 
-    Each of ``measures`` has what is wanted of a fold: ``min``, ``max``, ``sum``, or ``each`` value
-    apart. ``by_source`` gives rows for the sources, which must be distinct, and allows neither
-    ``each`` nor ``trails``.
+    A measure is a value along each path (a ``Fold``) and its aggregate: ``min``, ``max``, ``sum``,
+    or ``each`` for separate rows by value. ``by_source`` groups by source instead of by end node.
+    It needs distinct sources, and allows neither ``each`` nor ``trails``.
     """
 
     measures: Sequence[tuple[Fold, str]]
@@ -56,8 +56,8 @@ class SummaryRequest(NamedTuple):
 class Summary(NamedTuple):
     """For each row: its node, its value of each measure, and if asked for, the number of its paths.
 
-    That number is negative if it is too large. ``trails`` are the entries that the paths of a row
-    have used within the component of their end.
+    A count is negative if it does not fit an integer. ``trails`` has the edges that a row's paths
+    have used within the strongly connected component of their end node.
     """
 
     positions: IntArray
@@ -124,7 +124,10 @@ def _propagated(paths: PathSet, request: SummaryRequest) -> Summary:
 
 
 class _Flow:
-    """Propagates values from the starts to the accepting states, or back. Those are ``outputs``."""
+    """Propagates values from start states to accepting states, or in reverse with ``by_source``.
+
+    ``outputs`` are the states at which the values arrive.
+    """
 
     def __init__(self, graph: StateGraph, paths: PathSet, *, by_source: bool) -> None:
         finals = graph.accepting.nonzero()[0]
@@ -148,7 +151,7 @@ class _Flow:
         return self._in_waves(fold, wanted) or _as_arrays(self._exactly(fold, wanted))
 
     def _oriented(self, fold: Fold) -> Fold:
-        """The fold with a first value for each input, and perhaps a last one for each output."""
+        """Adapt a fold to the direction of the propagation, with values by input and output."""
         first, last = fold.first, None if fold.last is None else fold.last.take(self._ends)
         if self._by_source:
             first, last = fold.neutral(len(self._ends)) if last is None else last, first
@@ -231,7 +234,8 @@ def steps_on_paths(paths: PathSet) -> IntArray:
     Raises ``MustListError`` if that depends on the trails within a large component.
     """
     subgraph, budget = paths.subgraph, paths.budget
-    # The shortest path to an entry goes on over it, unless it has used that relationship already.
+    # If all edges lead to end nodes, each is on a trail: the shortest path to the edge can be
+    # extended by it, or has already used its relationship.
     is_used = paths.ends.take(subgraph.targets)
     if paths.minimum > 1 or paths.unique == "nodes" or not is_used.all():
         is_used[:] = False
@@ -247,9 +251,10 @@ def steps_on_paths(paths: PathSet) -> IntArray:
 
 
 def counted_steps(paths: PathSet) -> tuple[IntArray, IntArray, IntArray]:
-    """The sources that have paths, the entries on those, and the number of paths for each in turn.
+    """Count the paths that start at each source, and the paths that use each edge.
 
-    An entry may come several times, each for some of its paths.
+    Returns the sources, the edges, and one array with the counts of both, in that order. Zero
+    counts are left out. An edge may occur several times, and its counts then add up.
     """
     graph, ones = unfolded(paths), np.ones(len(paths.subgraph.targets), dtype=np.int64)
 

@@ -30,7 +30,7 @@ __all__ = ["TOLERANCE", "ShortestSteps", "all_between", "all_cheapest"]
 # Two sums of weights are equal if they differ by less than this fraction.
 TOLERANCE = 1e-9
 _BLOCK_ROWS = 8_192
-# If levels have fewer nodes on average, a search from both ends saves little.
+# If the levels average fewer nodes than this, a bidirectional search saves little.
 _THIN = 32
 
 
@@ -108,7 +108,7 @@ def all_cheapest(
 ) -> Iterator[tuple[Walks, FloatArray]]:
     """All cheapest paths without a repeated node to some ``places`` of a tree, with their costs.
 
-    If paths have at most ``maximum`` steps, the tree has all labels of a relaxation by length.
+    If ``maximum`` is set, ``tree`` must come from ``Relaxation.labels`` of a search ``by_length``.
     """
     least, back, held = _LeastCosts(tree), network.reversed(), HeldMemory(network.budget)
     stack = [
@@ -139,7 +139,7 @@ def all_cheapest(
 
 
 class _LeastCosts:
-    """The least cost of each node in a tree of labels, by the number of steps allowed."""
+    """Looks up the lowest cost of reaching a node within a given number of steps."""
 
     def __init__(self, tree: SearchTree) -> None:
         self._nodes, numbers = numbered(tree.nodes)

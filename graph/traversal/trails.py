@@ -1,14 +1,14 @@
-"""The k shortest trails between two nodes, by length, and ways round from a node to itself.
+"""Finds the k shortest trails between two nodes, and the shortest cycle through a node.
 
 Trails are enumerated from the source, depth first in blocks, with a limit on their length: a
-partial trail that cannot reach the target within the limit is not followed (``distances.py``). If
-more trails are wanted than were found, the limit goes up to the least length that was turned away
+partial trail that cannot reach the target within the limit is pruned (``distances.py``). If more
+trails are wanted than were found, the limit rises to the smallest length that a pruned trail needs
 (iterative deepening A*, Korf 1985). So the first trails cost little more than a shortest path.
 
-Without directions the distance says little of ways round: the shortest way back is the way come.
-``shortest_cycle`` finds the length of the shortest way round that uses no relationship twice. It
-labels each node with the relationship by which the search left the origin. A relationship between
-nodes with different labels closes a way round.
+In an undirected pattern, distances are a poor bound for cycles, because the shortest way back
+reuses the same relationships. ``shortest_cycle`` finds the length of the shortest cycle that uses
+no relationship twice. It labels each node with the relationship by which the search left the
+origin. A relationship between nodes with different labels closes a cycle.
 """
 
 from __future__ import annotations
@@ -45,7 +45,8 @@ def shortest_trails(
 ) -> Iterator[Walks]:
     """Trails from the origin to the target of ``distances``.
 
-    They are the ``count`` shortest, or all of the ``count`` smallest lengths.
+    These are the ``count`` shortest trails, or with ``groups`` all trails of the ``count`` smallest
+    lengths.
     """
     search = _Enumeration(network, origin, distances)
     limit = minimum
@@ -71,7 +72,10 @@ def shortest_trails(
 
 
 class _Enumeration:
-    """The trails between two nodes. ``following`` is the least length that was turned away."""
+    """Enumerates the trails between two nodes, one length at a time.
+
+    ``following`` is the next length to try: the smallest that any pruned trail could reach.
+    """
 
     __slots__ = ("_behind", "_distances", "_network", "_origin", "_work", "following")
 
@@ -109,7 +113,8 @@ class _Enumeration:
     def _spend(self, work: int) -> None:
         self._work += work
         self._distances.spend(work)
-        # Without directions, a trail may be near the target and have used the only way there.
+        # An undirected trail may be near the target, but have already used the only relationship
+        # that leads there. Such dead ends lie behind bridges.
         is_undirected = self._network.is_undirected
         if self._behind is None and is_undirected and self._distances.is_outworked(self._work):
             self._behind = behind_bridges(self._network, self._origin, self._distances.target)
@@ -139,7 +144,7 @@ def shortest_cycle(network: Network, origin: int, maximum: int | None) -> int:
 
 
 def _cycle_within(network: Network, tree: SearchTree, depth: int) -> int:
-    """The shortest way round that a step from the levels above ``depth`` closes, or ``FAR``."""
+    """The length of the shortest cycle that a step from a depth < ``depth`` closes, or ``FAR``."""
     parents, relationships_at = tree.links
     branches = np.where(parents > 0, parents, np.arange(len(parents)))
     for _ in range(tree.depths.item(-1).bit_length()):

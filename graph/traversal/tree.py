@@ -25,7 +25,7 @@ _PLACE_BYTES, _PATH_STEP_BYTES = 32, 48
 class PathArrays(NamedTuple):
     """Paths stored end to end, each with its node ids and one relationship id fewer."""
 
-    ends: IntArray  # in ``nodes``
+    ends: IntArray  # the offset in ``nodes`` at which each path ends
     nodes: IntArray
     relationships: IntArray
 
@@ -46,7 +46,7 @@ class PathArrays(NamedTuple):
 
 
 class ParentLinks(NamedTuple):
-    """For each place of a tree, the place before it (-1 at a start), and the step from there."""
+    """For each node of a tree, its parent's index (-1 for a root) and the relationship from it."""
 
     parents: IntArray
     relationships_at: Callable[[IntArray], IntArray]  # takes places that have a parent
@@ -131,7 +131,7 @@ class SearchTree:
         )
 
     def lineages(self, places: IntArray) -> tuple[IntArray, IntArray]:
-        """The places along the paths to ``places``, end to end, and where each path ends."""
+        """The concatenated node indices of the paths to ``places``, and each path's end offset."""
         parents = self.links.parents
         if len(places) <= _FEW_PATHS:
             lines = [lineage(parents.data, place, self._budget) for place in places.tolist()]

@@ -1,11 +1,12 @@
 """Unfolds a set of paths into a graph without cycles, whose walks are exactly those paths.
 
-A *state* is a node together with all that decides how a path may go on from there. A directed path
-never returns to a strongly connected component that it has left. So a state needs only the
-relationships that the path has used within its present component, and a node on no cycle has one
-state. If the length is bounded, or some values must be kept apart, states also have those.
+A *state* is a node together with everything that determines how a path may continue from there. A
+directed path never returns to a strongly connected component that it has left. So a state needs
+only the relationships that the path has used within its current component, and a node on no cycle
+has one state. A state also includes the path's length if that is bounded, and any values by which
+paths must be told apart.
 
-The states of a large component are too many. ``MustListError`` is raised then.
+A large component would need too many states, and raises ``MustListError``.
 """
 
 from __future__ import annotations
@@ -32,11 +33,12 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["StateGraph", "unfolded"]
 
-# A component has too many trails if it has this many more entries than nodes.
+# A component whose edges outnumber its nodes by more than this has too many trails to represent.
 _SURPLUS_ENTRIES_MAX = 48
-# A state has a bit for each entry of its component.
+# The maximum number of edges in a component. Each state has one bit for each of them.
 _COMPONENT_ENTRIES_MAX = 2_048
-# The moves within components, which take about a second to find, and all moves by length.
+# Limits on the transitions between states: those within components (about a second of work), and
+# the total after states have been copied for each length.
 _INNER_MOVES_MAX, _MOVES_MAX = 1 << 20, 1 << 24
 _STATE_BYTES, _MOVE_BYTES = 400, 96
 _STATES_PER_CHECK = 2_048
@@ -44,7 +46,7 @@ _STATES_PER_CHECK = 2_048
 
 @dataclass(frozen=True, slots=True)
 class StateGraph:
-    """States, and the moves between them, which are sorted by their tails.
+    """A graph of search states. Its edges (``moves``) are sorted by their source state.
 
     ``positions`` has the node of each state. A path begins at one of ``starts``, which correspond
     to the sources, and ends at an ``accepting`` state. ``trails[used[state]]`` are the entries that
@@ -72,7 +74,10 @@ class StateGraph:
 
 
 def unfolded(paths: PathSet, apart: Sequence[Fold] = ()) -> StateGraph:
-    """The states in topological order. The paths to one state agree in the folds ``apart``."""
+    """Build an acyclic graph of states, in topological order, whose walks are exactly ``paths``.
+
+    Paths share a state only if they have the same values for the folds in ``apart``.
+    """
     maximum = paths.maximum
     if paths.unique == "nothing" and maximum is not None:
         return _by_length(_of_nodes(paths), paths, maximum, apart)
@@ -140,12 +145,16 @@ def _with_trails(
 def _inner_states(
     paths: PathSet, inner: Moves, components: IntArray, entered: IntArray
 ) -> tuple[IntArray, list[tuple[int, ...]], Moves]:
-    """The nodes of the new states, their trails after the empty one, and the moves to them."""
+    """Enumerate the states within components, starting at the nodes ``entered``.
+
+    Returns the node of each new state, the list of trails (the empty trail, then one for each new
+    state), and the moves that lead to the new states.
+    """
     if len(inner.tails) > _INNER_MOVES_MAX:
         raise MustListError
     steps = _marked_steps(inner, components, by_node=paths.unique == "nodes")
     count, held, size_bytes = len(components), HeldMemory(paths.budget), 0
-    numbers: dict[tuple[int, int], int] = {}  # by the node, and the bits of what has been used
+    numbers: dict[tuple[int, int], int] = {}  # (node, bit set of used edges or nodes) -> state
     trails: list[tuple[int, ...]] = [()]
     moves: list[int] = []
     queue = [(node, node, 0, trails[0]) for node in entered.tolist()]
@@ -174,7 +183,7 @@ def _inner_states(
 def _marked_steps(
     inner: Moves, components: IntArray, *, by_node: bool
 ) -> dict[int, list[tuple[int, int, int, int]]]:
-    """For each node: its entries, their heads, the bit that must be clear, and the bit to set."""
+    """For each node, its steps as (edge, next node, bit that must be clear, bit to set)."""
     steps: dict[int, list[tuple[int, int, int, int]]] = {}
     bits: dict[int, dict[int, int]] = {}
     columns = inner.tails, inner.heads, inner.entries, components.take(inner.tails)
@@ -199,7 +208,9 @@ def _by_length(
     graph: StateGraph, paths: PathSet, maximum: int | None, apart: Sequence[Fold]
 ) -> StateGraph:
     """Copy the states for each length, for as long as the length or a value matters."""
-    is_open = maximum is None and not apart  # so the graph itself can follow the lower bound
+    # Without a maximum or values to tell apart, copies are needed only up to the minimum length.
+    # The original graph is appended after them.
+    is_open = maximum is None and not apart
     shortest = 0 if graph.accepting.take(graph.starts).any() else 1
     if is_open and paths.minimum <= shortest:
         return graph
@@ -244,7 +255,7 @@ def _by_length(
 
 
 def _as_keys(fold: Fold) -> FloatArray:
-    """The terms as floats. Those would not tell 1 from 1.0, so the terms must have one type."""
+    """Convert the terms to floats. Mixed types are refused, as 1 and 1.0 would become equal."""
     for values in (fold.first, fold.terms):
         if values.dtype == object and {int, float} <= {*map(type, values)}:
             raise MustListError
@@ -252,7 +263,7 @@ def _as_keys(fold: Fold) -> FloatArray:
 
 
 def _merged(heads: IntArray, values: list[FloatArray]) -> tuple[IntArray, IntArray]:
-    """One move for each distinct head with its values, and the number of each move's among them."""
+    """Group moves by target state and values; return (first move by group, group by move)."""
     if not len(heads):
         return NO_IDS, NO_IDS
     if any((np.abs(each) >= EXACT_FLOAT_MAX).any() for each in values):

@@ -20,14 +20,14 @@ _WAITING_STEPS_MAX, _STEP_BYTES = 1 << 23, 64
 
 
 def block_rows(budget: SearchBudget, length: int) -> int:
-    """The rows of a block in a depth-first listing, where blocks of all lengths wait together."""
+    """The number of walks per block, so that one block of every length fits in memory at once."""
     steps = min(_WAITING_STEPS_MAX, budget.left_bytes // _STEP_BYTES)
     return max(min(_BLOCK_ROWS_MAX, steps // (length + 1) ** 2), 1)
 
 
 @dataclass(slots=True)
 class Walks:
-    """Ways of equal length; column 0 of ``nodes`` is where they begin."""
+    """Walks of equal length, one per row. Column 0 of ``nodes`` has their start nodes."""
 
     nodes: Matrix  # one column more than relationships
     relationships: Matrix
@@ -56,7 +56,7 @@ class Walks:
         return Walks(nodes[:, None], np.zeros((len(nodes), 0), dtype=np.int64))
 
     def longer(self, rows: IntArray, relationships: IntArray, nodes: IntArray) -> Walks:
-        """The ways at ``rows``, each with one more step."""
+        """The walks at ``rows``, each extended by one step."""
         return Walks(
             np.concatenate((self.nodes[rows], nodes[:, None]), axis=1),
             np.concatenate((self.relationships[rows], relationships[:, None]), axis=1),

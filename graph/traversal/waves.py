@@ -1,4 +1,4 @@
-"""The passes of ``propagation.py`` with arrays, for a wide graph and plain numbers.
+"""A vectorized form of ``propagation.py``, for wide graphs whose values have one numeric type.
 
 A *wave* has the moves from all states whose own values are complete (Kahn 1962). Values are floats
 here, with NaN for none. So integers are accepted only while floats hold them exactly.
@@ -17,7 +17,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["propagate_in_waves", "waves_of"]
 
-# Plain Python takes this many moves in the time of one wave. The first waves may be smaller.
+# One vectorized wave takes as long as ``_WAVE_MOVES_MIN`` moves in plain Python. So waves must
+# average that size, apart from an allowance of ``_SMALL_WAVES`` waves.
 _WAVE_MOVES_MIN, _SMALL_WAVES = 128, 8
 
 
@@ -30,7 +31,7 @@ def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
 
 
 def _consecutive_waves(moves: Moves) -> list[Moves] | None:
-    """Cut the moves into waves as they stand, which suits states that are numbered by level."""
+    """Split the moves into waves without reordering, which suits states numbered by level."""
     first_incomplete = np.minimum.accumulate(moves.heads[::-1])[::-1]
     waves, start = list[Moves](), 0
     while start < len(moves.heads):
@@ -74,7 +75,7 @@ def propagate_in_waves(
     if kind.hasobject or any(each.dtype != kind for each in fold.operands):
         return None
     if fold.operator == "*":
-        # With positive factors, these two show whether any product of integers overflows.
+        # With positive factors, a maximum or a sum bounds every product, and so reveals overflow.
         if wanted not in ("max", "sum") or not all((each > 0).all() for each in fold.operands):
             return None
     elif is_total:

@@ -30,7 +30,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["cheapest_simple_paths"]
 
 
-# A step of a path as Python objects, and the branch that begins at it.
+# The memory for one step of a path as Python objects, with the branch that begins at that step.
 _STEP_BYTES = 400
 
 
@@ -57,7 +57,10 @@ class _ShortestPathTree(NamedTuple):
 def cheapest_simple_paths(
     network: SubgraphNetwork, source: int, target: int
 ) -> Iterator[tuple[PathRef, list[float]]]:
-    """The paths between two positions in ids, the cheapest first, with the cost up to each node."""
+    """Yield the paths between two subgraph nodes, cheapest first, with the cost up to each node.
+
+    ``source`` and ``target`` are positions in the subgraph, but the paths hold real ids.
+    """
     search, subgraph = _YenSearch(network, target), network.subgraph
     for path in search.paths(source):
         nodes, ids = subgraph.nodes[path.nodes], subgraph.relationships[path.steps]
@@ -101,11 +104,11 @@ class _YenSearch:
                 self._push(self.costs(path)[-1], branch, path)
 
     def _push(self, cost: float, branch: _Deviation, path: _CandidatePath | None) -> None:
-        # Of equal costs the latest comes first, so that ties are not all searched in advance.
+        # Among equal costs the newest entry comes first, so that ties are not all searched early.
         heapq.heappush(self._queue, (cost, -next(self._numbers), branch, path))
 
     def _divide(self, branch: _Deviation, path: _CandidatePath) -> None:
-        """Queue the branches that hold all other paths of ``branch`` than ``path``."""
+        """Split the paths of ``branch`` other than ``path`` into new branches, and queue those."""
         costs = self.costs(path)
         visited = np.zeros(len(self._tree.costs), dtype=np.bool_)
         visited[path.nodes[: branch.length]] = True

@@ -330,7 +330,10 @@ class LimitOperator(Operator):
 
 
 def _behind(execution: Execution, chunk: Chunk, window: Window) -> Execution | None:
-    """The execution for the later outer rows, if ``chunk`` has only one, which is at its limit."""
+    """The execution that restarts the input at the next outer row.
+
+    Returns None unless all of ``chunk`` belongs to one outer row that has reached its limit.
+    """
     assert execution.partition is not None and window.limits is not None
     numbers = chunk.columns[execution.partition].data
     if numbers[0] != numbers[-1] or window.limits[numbers[0]]:

@@ -33,7 +33,7 @@ SortItems = tuple[tuple[str, bool], ...]
 Keys = list[npt.NDArray[Any]]
 # The maximum number of key vectors for sorting lists position by position.
 _LIST_KEYS_MAX = 32
-# An element of a list or map in an order key: a pair in a tuple.
+# The memory of one list or map element within a sort key, where it is a pair in a tuple.
 _KEY_BYTES = 64
 # Sort memory per row: for each NumPy key, and for ranking strings or other objects first.
 _SORTED_BYTES, _RANKED_BYTES = 24, 220
@@ -92,7 +92,7 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
 
 
 def _nested_keys(vector: NestedVector, descending: bool, budget: Budget) -> Keys:
-    """The keys of maps by their sorted names, and of short lists; none for other values."""
+    """Sort keys for maps (fields in order of name) and short lists; empty for other values."""
     keys: Keys = [vector.null_mask() ^ descending]
     if isinstance(vector, MapVector | TupleVector):
         places = [*map(vector.keys.index, sorted(vector.keys))] or range(len(vector.fields))
@@ -114,9 +114,10 @@ def _nested_keys(vector: NestedVector, descending: bool, budget: Budget) -> Keys
 
 
 def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
-    """The ranks of values among which are lists or maps.
+    """The sort rank of each value, for a column that includes lists or maps.
 
-    A key is as large as its value, and many rows may share one: it is made and compared once.
+    A sort key is as large as its value. So if many rows share a value, its key is built and
+    compared only once.
     """
     rows: list[int] = []
     keys: list[Any] = []

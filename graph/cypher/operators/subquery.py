@@ -127,7 +127,8 @@ class ApplyOperator(Operator):
         shape, size = self.shape, execution.chunk_rows
         for group in _groups(chunks, size):
             for chunk in slices(concat_chunks(group), size):
-                # The plan takes parameters to hold no entities, but those of inner statements may.
+                # The planner assumes that parameters hold no entities. In a nested statement they
+                # can, so the rows are checked here.
                 is_judged = not shape.each_row and entity_reads(chunk, shape.plain) == frozenset()
                 if is_judged and all(guard.holds(chunk, execution) for guard in shape.guards):
                     yield from self._rows(execution, chunk)

@@ -84,7 +84,7 @@ class Accumulator:
         if waiting is None:
             yield Chunk({name: self._aggregate.finish(self._state, count)}, count)
             return
-        first = 0  # of the groups in the state
+        first = 0  # the number of the first group in the current state
         codec, pieces = ColumnCodec(budget), _pieces(waiting, budget)
         for begins, chunk in pieces:
             groups = chunk.columns[_GROUP].data
@@ -107,8 +107,8 @@ class Accumulator:
 
 
 def _pieces(waiting: Sorter, budget: Budget) -> Iterable[tuple[bool, Chunk]]:
-    """The values as ``batches`` gives them. They are one batch if all lists fit in memory."""
-    if budget.should_spill(VALUE_BYTES * waiting.count, 0):  # other lists have taken the room
+    """The buffered values in batches of whole groups; a single batch if they all fit in memory."""
+    if budget.should_spill(VALUE_BYTES * waiting.count, 0):  # other aggregates have used the memory
         waiting.spill()
     if waiting.has_spilled:
         return batches(waiting.drain(), _GROUP)
@@ -122,7 +122,7 @@ def _arguments(chunk: Chunk) -> list[Vector]:
 
 
 def side_by_side(streams: Sequence[Iterator[Chunk]], count: int, rows_max: int) -> Iterator[Chunk]:
-    """Join the columns of streams that have ``count`` rows each, and run them to their ends."""
+    """Zip streams of ``count`` rows each into chunks with all their columns, exhausting each."""
     heads, starts = list(map(next, streams)), [0] * len(streams)
     while count:
         rows = min(count, rows_max, *[h.length - at for h, at in zip(heads, starts, strict=True)])

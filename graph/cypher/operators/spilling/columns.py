@@ -1,9 +1,10 @@
 """Estimates the memory of chunks, and serializes them for temporary files.
 
-A column keeps its form: numbers are arrays, stored strings stay codes, and dates, lists and maps
-are the vectors that they consist of. Only the statement that wrote the bytes reads them. So they
-may refer to objects that stay in memory, which are *pinned*: dictionaries of strings, time zones,
-large values that many rows share, and the few values that have no bytes, such as virtual nodes.
+A column keeps its layout: numbers are written as arrays, stored strings as dictionary codes, and
+dates, lists and maps as their component vectors. Only the statement that wrote the bytes reads
+them. So the bytes may refer to objects that stay in memory, which are *pinned*: dictionaries of
+strings, time zones, large values that many rows share, and the few values that cannot be
+serialized, such as virtual nodes.
 """
 
 from __future__ import annotations
@@ -36,13 +37,15 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["ColumnCodec", "is_stored_text"]
 
-# A vector without its elements, a string without its characters, and an element of a list, which
-# becomes an object where lists of several tables meet.
+# Estimated sizes: the overhead of a vector, the overhead of a string, and one list element. An
+# element becomes a Python object when lists from different tables are combined.
 _VECTOR_BYTES, _STRING_BYTES, _ELEMENT_BYTES = 200, 64, 32
-# Objects are weighed by a sample of rows, and of the members of each list or map.
+# Sizes of objects are estimated from a sample. These limit its rows, the elements of each list, the
+# values of each map, and the nesting depth.
 _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
-# A table of lists is pinned once its lists occur in this number of chunks on average. If it has a
-# long list, this number of rows per list in one chunk is enough.
+# A table of lists stays in memory instead of being written once its lists have each occurred in
+# this number of chunks, on average. If the table has a long list, it is enough that one chunk has
+# this number of rows per list.
 _SHARING_ROWS = 8
 # Pinned shared values may use 1 / ``_PINNED_PARTS`` of the remaining memory.
 _PINNED_PARTS = 4
@@ -57,7 +60,10 @@ def is_stored_text(vector: Vector) -> bool:
 
 
 class ColumnCodec:
-    """Weighs, encodes and decodes the chunks of one holder of rows. It charges what it pins."""
+    """Estimates the size of one operator's chunks, and serializes them.
+
+    Objects that it keeps in memory instead (*pins*) are charged to the budget.
+    """
 
     __slots__ = ("_budget", "_numbers", "_pinned", "_weighed", "pinned_bytes")
 
@@ -65,7 +71,8 @@ class ColumnCodec:
         self._budget = budget
         self._pinned: list[Any] = []
         self._numbers: dict[object, int] = {}
-        self._weighed: WeakKeyDictionary[ListTable, int] | None = None  # how many of its lists
+        # For each table of lists, how many of its lists the chunks so far have used, with repeats.
+        self._weighed: WeakKeyDictionary[ListTable, int] | None = None
         self.pinned_bytes = 0
 
     def close(self) -> None:
@@ -120,7 +127,7 @@ class ColumnCodec:
         return size + 8 * rows + len(small) * each
 
     def large_bytes(self, vector: Vector) -> int:
-        """The weight of a column if its values are large, and else 0."""
+        """The estimated size of a column if its values are large on average, and else 0."""
         size = self.vector_bytes(vector)
         return size if size > LARGE_VALUE * len(vector) else 0
 

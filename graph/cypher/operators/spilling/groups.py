@@ -1,10 +1,12 @@
 """Grouping and DISTINCT with more keys than fit in memory.
 
-Once the table of keys is too large, it is given up, and all further rows are *deferred*. They are
-sorted by the hash of their keys, behind a row for each known group. A small table then finds the
-first row of each group, and a second sort restores the order of those first rows.
+Once the hash table of keys is too large, it is dropped, and all further rows are *deferred*. They
+are sorted by the hash of their keys, together with one placeholder row for each group that was
+already known. A small hash table then finds the first row of each group, and a second sort restores
+the order of those first rows.
 
-Below a LIMIT, DISTINCT does that whenever its rows have doubled, so that it need not read them all.
+Below a LIMIT, DISTINCT processes its deferred rows whenever their number has doubled, so that it
+need not read the whole input.
 """
 
 from __future__ import annotations
@@ -35,7 +37,10 @@ _LIMITED_SHARE = 0.875
 
 
 class KeyTable:
-    """A ``Grouper`` that knows when it is too large. ``group_bytes`` are held elsewhere."""
+    """Tracks the memory of a ``Grouper``, and decides when it must spill.
+
+    ``group_bytes`` is the additional memory that the caller holds for each group.
+    """
 
     __slots__ = ("_budget", "_charged_bytes", "_codec", "_group_bytes", "_values_bytes", "grouper")
 
@@ -68,13 +73,14 @@ class KeyTable:
 
 
 class DeferredRows:
-    """Rows whose groups are found after the last of them. ``keys`` names some of their columns."""
+    """Buffers rows in an external sort, and later groups them by the columns ``keys``."""
 
     def __init__(self, keys: Sequence[str], budget: Budget) -> None:
         self._keys, self._budget = keys, budget
         self._sorter = Sorter(budget, BY_HASH)
         self._known = 0
-        # The keys that have only had codes of one dictionary. Their codes are hashed.
+        # The key columns whose strings have all come from one dictionary. Their codes are hashed
+        # instead of the strings.
         self._coded: dict[str, Dictionary] = {}
 
     @property
@@ -83,7 +89,7 @@ class DeferredRows:
         return self._sorter.count
 
     def add_known(self, keys: Chunk, model: Chunk) -> None:
-        """Add the next of the groups that had rows before. ``model`` has all columns."""
+        """Add a placeholder row for each already known group. ``model`` has the other columns."""
         rows, columns = np.zeros(keys.length, np.int64), dict(keys.columns)
         for name in model.columns.keys() - columns.keys():
             filler = model.columns[name].take(rows)
@@ -128,13 +134,17 @@ class DeferredRows:
                 yield chunk.slice(cut, chunk.length)
 
     def by_group(self, *, only_first: bool = False) -> Sorter:
-        """The rows by their groups. ``ROW`` has the number of a known group, or a higher one."""
+        """Sort the rows by group. The column ``ROW`` identifies the group.
+
+        A group from ``add_known`` keeps its number, and new groups get higher numbers.
+        """
         found = Sorter(self._budget, BY_ROW)
         for begins, chunk in batches(self._sorter.drain(), HASH):
             if begins:
                 grouper, firsts = Grouper(len(self._keys), keeps_keys=False), np.zeros(0, np.int64)
             numbers, hashed = chunk.columns[ROW].data, chunk.columns.pop(HASH).data
-            # A row that is alone with its hash is a group. The next chunk may have the last hash.
+            # A row with a unique hash is a group of its own. The last row is not known to be
+            # unique, because the next chunk may continue with its hash.
             repeats = np.append(hashed[1:] == hashed[:-1], True)
             rows = np.flatnonzero(repeats | np.append(False, repeats[:-1]))
             keys = [key.take(rows) for key in self._keys_of(chunk)]
@@ -150,9 +160,9 @@ class DeferredRows:
 
 
 class DistinctRows:
-    """Lets the first row with each key through: at once while the keys fit, and else later.
+    """Implements DISTINCT. Rows are streamed while the keys fit in memory, and deferred after that.
 
-    ``wanted`` rows may be enough for the reader; 0 means that it needs all.
+    ``wanted`` is the number of rows that may satisfy a LIMIT, or 0 if all are needed.
     """
 
     __slots__ = ("_budget", "_deferred", "_due_rows", "_keys", "_seen", "_table")
@@ -188,7 +198,7 @@ class DistinctRows:
         return self._deferred is not None and 0 < self._due_rows <= self._deferred.count
 
     def catch_up(self, sizes: Iterator[int]) -> Iterator[Chunk]:
-        """Yield the first rows that ``add`` has not given so far."""
+        """Yield the distinct rows among those that have been deferred so far."""
         assert self._deferred is not None, "it is due"
         yield from self._deferred.first_rows_so_far(sizes)
         self._due_rows = max(self._due_rows, 2 * self._deferred.count)
@@ -203,7 +213,7 @@ class DistinctRows:
         return chunk if len(rows) == chunk.length else chunk.take(rows, len(rows))
 
     def finish(self, sizes: Iterator[int] | None = None) -> Iterator[Chunk]:
-        """Yield the first rows that ``add`` has not given, and give back all memory."""
+        """Yield the remaining distinct rows, and release all memory."""
         self._table.close()
         self._seen.clear()
         if self._deferred is not None:

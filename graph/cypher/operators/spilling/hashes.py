@@ -41,7 +41,7 @@ def hashes(keys: Sequence[Vector], budget: Budget) -> Vector:
 
 
 def _integers(vector: Vector, budget: Budget) -> IntArray:
-    data = vector.slice(0, len(vector)).data  # a copy makes the objects, so that they do not stay
+    data = vector.slice(0, len(vector)).data  # slice, so that ``vector`` does not cache the objects
     if vector.kind is Kind.STRING:
         return np.fromiter(map(hash, data.tolist()), np.int64, len(data))
     if vector.kind is Kind.OBJECT:

@@ -1,7 +1,8 @@
-"""A join whose held side does not fit in memory.
+"""A hash join whose right (build) side does not fit in memory.
 
-Both sides are sorted by the hash of their keys. A table of a few right rows at a time then meets
-the left rows with their hashes, and a last sort restores the order of the left rows.
+Both sides are sorted by the hash of their keys. Each chunk of right rows then becomes a small hash
+table, which is probed by the left rows in the same range of hashes. A final sort restores the order
+of the left rows.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ def joined(left: Sorter, right: Sorter, key_count: int, execution: Execution) ->
     """The pairs of rows with equal keys, as a join in memory orders them. Closes ``left``."""
     budget = execution.budget
     found, asking = Sorter(budget, BY_ROW), _Ascending(left.drain())
-    again = Sorter(budget)  # the left rows whose hash the next right rows may have, too
+    again = Sorter(budget)  # left rows to probe again, as the next right chunk may share their hash
     for held in right.rows():
         last = held.columns[HASH].data.item(-1)
         held, keys = _without_keys(held, key_count)

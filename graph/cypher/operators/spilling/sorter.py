@@ -1,4 +1,4 @@
-"""The one holder of rows that can spill: a stable external merge sort on chunks.
+"""A stable external merge sort on chunks. All operators spill their rows through it.
 
 Rows stay in memory until the budget says that they take too much (``Budget.should_spill``). They
 are then sorted, and written to a temporary file as a *run* of small blocks. Reading merges the
@@ -31,11 +31,12 @@ __all__ = ["Sorter", "batches", "lent"]
 # The fan-in of a merge, and the target number of blocks in a run. The blocks that a merge holds
 # take less memory than one run did.
 _RUNS_MAX, _RUN_BLOCKS = 32, 64
-# A smaller block is not worth its calls, and a larger one holds the interpreter's lock too long.
+# The size range of a block. Smaller blocks have too much overhead per call, and larger ones hold
+# the GIL for too long.
 _BLOCK_BYTES_MIN, _BLOCK_BYTES_MAX = 4 << 10, 4 << 20
 # The number of rows that a merge samples from each block to find how far it can advance.
 _PROBES = 16
-# Rows that operators do not pass on come in chunks of at most this size.
+# The default chunk length, for rows that an operator reads back for its own use.
 _INNER_ROWS = 4 * CHUNK_ROWS
 
 
@@ -54,8 +55,8 @@ class Sorter:
     def __init__(self, budget: Budget, items: SortItems = (), row_bytes: int = 0) -> None:
         self._budget, self._items, self._row_bytes = budget, items, row_bytes
         self._codec = ColumnCodec(budget)
-        self.held: list[Chunk] = []  # the rows that are in no run
-        self.count = 0  # of all rows
+        self.held: list[Chunk] = []  # the rows that have not been spilled
+        self.count = 0  # the number of rows, including spilled ones
         # The bytes charged for the held rows, and the bytes needed to sort and read them.
         self._charged_bytes = self._needed_bytes = 0
         self._file: TemporaryFile | None = None
@@ -82,7 +83,7 @@ class Sorter:
         self._needed_bytes += size + self._working_bytes(chunk)
         if budget.should_spill(self._needed_bytes, self._charged_bytes):
             self.spill()
-        else:  # the weight includes what expressions have lent, which they may now take back
+        else:  # ``size`` includes values counted by ``lend``; ``keep`` lets that charge end
             budget.keep(size)
             self._charged_bytes += size
 
@@ -200,7 +201,11 @@ class Sorter:
             yield found
 
     def _candidates(self, cursors: list[_MergeCursor]) -> tuple[list[int], int | None]:
-        """How many rows of each run may come before an unread one, and which run ends first."""
+        """Bound how many buffered rows of each run can be output before more must be read.
+
+        Also returns the unfinished run whose last buffered row sorts first, or None if all runs
+        have been read completely.
+        """
         lengths = [each.rows.length for each in cursors]
         unread = [number for number, each in enumerate(cursors) if each.blocks]
         if not unread:
@@ -227,14 +232,14 @@ class Sorter:
         self._charged_bytes = self._needed_bytes = 0
 
     def close(self) -> None:
-        """Give back the memory and the file. The sorter is then as good as new."""
+        """Release the memory and the file. The sorter is then empty, and can be used again."""
         self._drop_held()
         self._codec.close()
         self._file, self._runs, self.count = None, [], 0
 
 
 class _MergeCursor:
-    """The rows of a run that a merge has read and not given, and the blocks after them."""
+    """A merge's position in one sorted run: its buffered rows, and its unread blocks."""
 
     def __init__(self, run: list[_SortedBlock]) -> None:
         self.blocks = deque(run)
@@ -246,10 +251,10 @@ class _MergeCursor:
 
 
 def batches(chunks: Iterable[Chunk], name: str) -> Iterator[tuple[bool, Chunk]]:
-    """Cut rows that ascend by a column of integers, so that equal ones are in one batch.
+    """Split rows that are sorted by the integer column ``name`` into batches of whole groups.
 
-    Yields whether a chunk begins a batch, and the chunk. The further chunks of a batch have only
-    its last integer.
+    Yields each chunk with a flag that says whether it begins a new batch. A chunk without the flag
+    only continues the last group of the previous chunk.
     """
     last = None
     for chunk in chunks:
@@ -263,7 +268,7 @@ def batches(chunks: Iterable[Chunk], name: str) -> Iterator[tuple[bool, Chunk]]:
 
 
 def lent(chunks: Iterable[Chunk], budget: Budget) -> Iterator[Chunk]:
-    """Pass on rows that were held. Their large values stay counted if an operator holds them.
+    """Yield buffered rows, and charge their large values if a later operator keeps them.
 
     Unless the statement has spilled, the charge is capped at the bytes that expressions allocated.
     """

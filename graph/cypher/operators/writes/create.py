@@ -28,7 +28,7 @@ class NodeTemplate:
     variable: str
     labels: tuple[str, ...]
     properties: PropertySource
-    names: tuple[Compiled, ...] = ()  # more labels, as values
+    names: tuple[Compiled, ...] = ()  # expressions for dynamic labels, ``$(...)``
 
     def create(self, ids: IntArray, chunk: Chunk, execution: Execution, step: WriteSet) -> None:
         """Add the nodes ``ids``, one for each row, to ``step``."""
@@ -50,12 +50,12 @@ class RelationshipTemplate:
     source: str
     target: str
     properties: PropertySource
-    name: Compiled | None = None  # the type, as a value
+    name: Compiled | None = None  # the expression for a dynamic type, ``$(...)``
 
     def create(
         self, ids: IntArray, columns: dict[str, Vector], execution: Execution, step: WriteSet
     ) -> None:
-        """Add the relationships ``ids`` to ``step``; ``columns``: the rows with all their ends."""
+        """Add the relationships ``ids`` to ``step``. ``columns`` must include their end nodes."""
         chunk = Chunk(columns, len(ids))
         properties = self.properties.columns(chunk, execution)
         sources, targets = _end(columns, self, self.source), _end(columns, self, self.target)
@@ -79,12 +79,12 @@ class Blueprint:
 
     @property
     def kinds(self) -> dict[str, Kind]:
-        """The variables of what is created."""
+        """The kind of each created entity, by its variable."""
         nodes = {new.variable: Kind.NODE for new in self.nodes}
         return nodes | {new.variable: Kind.RELATIONSHIP for new in self.relationships}
 
     def build(self, chunk: Chunk, execution: Execution, step: WriteSet) -> Chunk:
-        """Add what the rows create to ``step``; the chunk with columns of the new ids."""
+        """Add the rows' new entities to ``step``, and return the chunk with columns for them."""
         allocator = writer_of(execution).allocator
         rows = chunk.length
         columns = dict(chunk.columns)
@@ -106,7 +106,7 @@ class Blueprint:
 
 
 def one_type(names: tuple[str, ...]) -> str:
-    """The only name; a relationship cannot have several types, or none."""
+    """Return the single type in ``names``. Raises if there are several or none."""
     if len(names) != 1:
         raise CypherTypeError(
             f"A relationship must have exactly one type, but $(...) names {len(names)}."

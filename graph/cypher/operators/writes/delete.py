@@ -21,7 +21,8 @@ from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["DeleteOperator"]
 
-# Entities in one step of the write set. Every server needs memory for one step at a time.
+# The maximum number of entities in one delete operation of the write set. Every server needs memory
+# for one such operation at a time.
 _STEP_ROWS = 65_536
 # The memory per id for deduplication, and per entity for deletion.
 _JOINED_BYTES, _DELETED_BYTES = 24, 100

@@ -77,7 +77,7 @@ class MergeActions:
     on_match: UpdateItems
 
     def keep(self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]) -> bool:
-        """Whether the rows' keys stay what they are, so that all rows may run at once."""
+        """Whether ON CREATE and ON MATCH leave the merge keys unchanged, as batching requires."""
         return self.on_create.keeps(execution, chunk, columns) and self.on_match.keeps(
             execution, chunk, columns
         )
@@ -124,9 +124,10 @@ def row_keys(columns: dict[str, Vector], rows: int) -> list[Any]:
 def _completed(
     execution: Execution, chunk: Chunk, blueprint: Blueprint, found: _Found, keys: list[Any]
 ) -> tuple[Chunk, list[bool]]:
-    """Join each row with its existing entities or new ones, and mark the creators.
+    """Create the entities that were not found, and join each row with its entities.
 
-    Of rows with one key the first creates and the others find that; those without a key all create.
+    Also returns which rows created theirs. Among rows with the same key, the first creates the
+    entity and the others match it. A row without a key always creates one.
     """
     rows, columns = found
     created = np.zeros(len(rows), dtype=np.bool_)
@@ -240,7 +241,7 @@ class MergeNodeOperator(BatchMergeOperator):
         return columns
 
     def _rows_at_once(self, execution: Execution, columns: dict[str, Vector]) -> int:
-        """Without an index, each call scans the label, so all rows go in one."""
+        """Without an index, each batch scans the whole label, so all rows form one batch."""
         indexed = index_for(execution.context.root, self.blueprint.nodes[0].labels, columns)
         return execution.chunk_rows if indexed else sys.maxsize
 
@@ -313,7 +314,7 @@ def index_for(
     for info in [info for label in labels for info in root.indexes_on(NODE, label)]:
         if not info.properties or info.has_paths:
             continue
-        if info.kind in (TEXT, POINT, *SEARCHED):  # they do not know all values
+        if info.kind in (TEXT, POINT, *SEARCHED):  # these index only some types of value
             continue
         usable = all(key in columns for key in info.properties)
         if usable and (best is None or len(info.properties) > len(best[1])):
@@ -407,7 +408,7 @@ class MergeNeighbourOperator(BatchMergeOperator):
         )
         for columns in (of_node, of_relationship):
             _refuse_unequal(columns, "the pattern")
-        hidden = f"{HIDDEN}{''.join(of_node)}"  # longer than each key of the node
+        hidden = f"{HIDDEN}{''.join(of_node)}"  # too long to collide with a key of the node
         return of_node | {hidden + key: vector for key, vector in of_relationship.items()}
 
     def _joined_part(
@@ -523,7 +524,7 @@ def _created_path(made: Chunk, path: PathParts) -> Vector:
 
 
 def _with_outer(match: Chunk, row: Chunk, names: Sequence[str]) -> Chunk:
-    """Columns of a match; those that its plan had no more use for come from the row outside."""
+    """Select the columns ``names`` of a match, taking those that it lacks from the input row."""
     same = np.zeros(match.length, dtype=np.int64)
     columns = {
         name: match.columns[name] if name in match.columns else row.columns[name].take(same)

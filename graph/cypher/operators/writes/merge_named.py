@@ -1,10 +1,10 @@
 """MERGE of a node whose labels are values: ``MERGE (n:$(row.label) ...)``.
 
-Rows with the same labels go together through the operator that merges all rows at once. That is the
-same as row after row if no row can find what a row with other labels has created: of two different
-sets of labels with the same size neither contains the other. Where sizes differ, rows go one by
-one. ON CREATE and ON MATCH follow for all rows in their order, since two of them may have found the
-same node by different labels.
+Rows with the same labels are merged as one batch. That equals merging row by row if no row can
+match a node that a row with other labels has created. This holds if all label sets have the same
+size, because then none contains another. Otherwise the rows run one by one. ON CREATE and ON MATCH
+run afterwards for all rows in input order, since two rows may have found the same node by different
+labels.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class MergeNamedOperator(Operator):
         yield from finish(execution, actions, Chunk(columns, whole.length), ordered)
 
     def _groups(self, execution: Execution, chunk: Chunk) -> dict[tuple[str, ...], IntArray]:
-        """The rows by all labels that they ask for."""
+        """Group the rows by their full set of labels, static and dynamic."""
         node = self.general.blueprint.nodes[0]
         columns = [boxed(name.evaluate(chunk, execution.context)) for name in node.names]
         return rows_by_names(
@@ -74,7 +74,7 @@ class MergeNamedOperator(Operator):
         )
 
     def _of(self, names: tuple[str, ...]) -> MergeNodeOperator:
-        """The operator with these labels written out."""
+        """A batch MERGE operator with ``names`` as its static labels."""
         blueprint = self.general.blueprint
         node = replace(blueprint.nodes[0], labels=names, names=())
         return MergeNodeOperator(self.general.with_blueprint(replace(blueprint, nodes=(node,))))

@@ -58,7 +58,7 @@ class ProcedureWrites:
 
     @property
     def allocator(self) -> IdAllocator:
-        """Gives the ids of what is new."""
+        """The allocator of ids for new nodes and relationships."""
         return self._writer.allocator
 
     def create_node(
@@ -144,7 +144,7 @@ class ProcedureWrites:
             return
         pending, self._pending, self._rows = self._pending, {}, 0
         step = self._writer.new_step()
-        # Nodes are there before relationships between them.
+        # Create nodes before the relationships that may connect them.
         for key in sorted(pending, key=lambda key: key[0] == "relationship"):
             _operation(step, key, list(zip(*pending[key], strict=True)))
         if self._phase == "merge":

@@ -1,7 +1,7 @@
 """Runs a write for one row after another, where each row must see what those before it wrote.
 
-Operators take hundreds of microseconds for a single row. So a generated function runs the rows, a
-piece at a time (``codegen/pieces.py``). The operators run the pieces that it gives up.
+Vectorized operators take hundreds of microseconds for a single row. So a generated function runs
+the rows, in batches (``codegen/pieces.py``). If it abandons a batch, the operators run that batch.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ __all__ = ["RowByRow"]
 # Fewer rows do not pay for generating a function. This is also the size of the first batch. Later
 # batches double in size, so that an abandoned batch wastes little work.
 _ROWS_MIN = 8
-# Some reads of an overlay look at all of its changes.
+# The maximum batch size. It is small because some reads of an overlay scan all of its changes.
 _ROWS_MAX = 128
 # After this number of consecutive abandoned batches, the operators run the rest of the chunk.
 _FAILURES_MAX = 2

@@ -70,8 +70,8 @@ class StatementWriter:
         self.allocator = allocator
         self.write_set = WriteSet()
         self.counters = Counters()
-        self.applied = 0  # steps so far, with one that has failed
-        # Where generated code may run: ``run_piece`` of ``codegen/pieces.py``.
+        self.applied = 0  # the number of write sets applied so far, including a failed one
+        # ``run_piece`` of ``codegen/pieces.py``, or None if generated code must not run.
         self.run_piece: Callable[..., Chunk | None] | None = None
 
     def new_step(self) -> WriteSet:
@@ -92,7 +92,7 @@ class StatementWriter:
         try:
             counted = self.root.apply(step, partial=True)
         except ConflictError as error:
-            # Nobody else changes this root, so the transaction has deleted it itself.
+            # Nobody else changes this root, so this transaction has itself deleted the entity.
             raise CypherArgumentError(
                 f"{str(error.message).split(';')[0]}: this transaction has deleted it.",
                 code=ENTITY_NOT_FOUND,
@@ -120,9 +120,9 @@ def consume(input: Operator, execution: Execution) -> list[Chunk]:
 
 
 def fresh_ids(first: int, rows: int, step: int, offset: int) -> IntArray:
-    """Ids of the ``offset``-th entity of every row, ``step`` entities to a row.
+    """The new ids for entity number ``offset`` of each row, if a row creates ``step`` entities.
 
-    Row-major, so that ids do not depend on how rows were put together into one run.
+    Ids are assigned row by row, so that they do not depend on how the rows are batched.
     """
     return np.arange(first + offset, first + offset + rows * step, step, dtype=np.int64)
 
@@ -145,11 +145,11 @@ class PropertySource:
 
 
 def stored(vector: Vector) -> Vector:
-    """The values as they may be kept: lists are copied, since the caller may change its own.
+    """Prepare values for storing. Lists are copied, because the caller may change its own.
 
     Rows that share a list share its copy.
     """
-    if vector.kind in (Kind.NODE, Kind.RELATIONSHIP):  # of which only a null can be written
+    if vector.kind in (Kind.NODE, Kind.RELATIONSHIP):  # such a column is storable only if all null
         return Vector.objects(boxed(vector))
     if vector.kind is not Kind.OBJECT:
         return vector
@@ -166,8 +166,10 @@ def stored(vector: Vector) -> Vector:
 
 
 def maps_of(vector: Vector, root: GraphReads) -> list[Mapping[str, Any]]:
-    """Properties for each row, none of which may be null: a parameter that somebody forgot to fill
-    must not remove what a node has.
+    """Convert each value to a map of properties.
+
+    Null raises an error, so that a parameter left null by mistake cannot remove a node's
+    properties.
     """
     values = boxed(vector)
     if set(map(type, values)) == {dict}:
@@ -192,7 +194,7 @@ def map_of(value: Any, root: GraphReads) -> Mapping[str, Any] | None:
         return cast(Mapping[str, Any], root.node_properties(value.id))
     if type(value) is RelationshipRef:
         return cast(Mapping[str, Any], root.relationship_properties(value.id))
-    if isinstance(value, Node | Relationship):  # a virtual one
+    if isinstance(value, Node | Relationship):  # a virtual entity, which is not stored
         return dict(value.items())
     raise CypherTypeError(
         f"Properties must be given as a map, a node or a relationship, but got {value!r}."

@@ -51,9 +51,10 @@ __all__ = ["UpdateItems", "UpdateOperator", "UpdateStep", "entity_reads"]
 
 @dataclass(frozen=True, slots=True)
 class UpdateStep:
-    """One compiled item of SET or REMOVE. ``variable`` names its subject, if plain.
+    """One compiled item of SET or REMOVE.
 
-    ``reads``: variables that the value reads; what they hold may depend on the graph.
+    ``variable`` names the updated entity if the subject is just a variable. ``reads`` has the
+    variables that the new value reads; their contents may depend on the graph.
     """
 
     action: str
@@ -63,10 +64,10 @@ class UpdateStep:
     value: Compiled | None
     labels: tuple[str, ...]
     reads: frozenset[str]
-    names: tuple[Compiled, ...] = ()  # values that name labels, or the property
+    names: tuple[Compiled, ...] = ()  # expressions for dynamic labels or a dynamic property key
     # Whether it must see what the items before it have written.
     looks: bool = True
-    is_joined: bool = False  # it is set at once with the item before it
+    is_joined: bool = False  # whether it takes effect simultaneously with the previous item
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +75,7 @@ class UpdateItems:
     """The items of one SET or REMOVE (or of ON CREATE, ON MATCH)."""
 
     steps: tuple[UpdateStep, ...]
-    parameters: frozenset[str] = frozenset()  # that they read
+    parameters: frozenset[str] = frozenset()  # the parameters that the items read
 
     def run(self, execution: Execution, chunk: Chunk) -> None:
         """Apply all items to the rows of a chunk."""
@@ -86,7 +87,7 @@ class UpdateItems:
             self._apply(execution, chunk if rows is None else chunk.take(rows, len(rows)))
 
     def keeps(self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]) -> bool:
-        """Whether no ``+=`` changes the ``columns`` (by key) that rows were found by."""
+        """Whether no ``+=`` item changes the properties (``columns``) that MERGE matches on."""
         for step in self.steps:
             if step.action != "merge" or not columns:
                 continue
@@ -119,7 +120,7 @@ class UpdateItems:
     # ----------------------------------------------------------------- waves
 
     def _waves(self, execution: Execution, chunk: Chunk) -> Iterator[IntArray | None]:
-        """Rows that may run together, in order; ``None``: all."""
+        """Yield successive batches of rows that do not conflict. None means all rows."""
         subjects = {step.variable for step in self.steps}
         reads = entity_reads(chunk, frozenset().union(*(s.reads for s in self.steps)))
         alone = len(subjects) == 1 and None not in subjects
@@ -156,7 +157,7 @@ def entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
 
 
 def _holds_entities(vector: Vector) -> bool:
-    """Whether a column has an entity at any depth. Packed embeddings stay packed."""
+    """Whether a column has an entity at any depth. This does not unpack packed embeddings."""
     if isinstance(vector, MapVector) and vector.present is None:
         return any(map(_holds_entities, vector.fields))
     return vector.plain_size() == np.inf and has_references(boxed(vector))
@@ -200,7 +201,7 @@ def _by_occurrence(vector: Vector) -> Iterator[IntArray]:
 
 
 def _subjects(vector: Vector) -> Iterator[tuple[Kind, IntArray | None, IntArray]]:
-    """(kind, rows or all, ids) of the entities to write to; null is passed over."""
+    """Yield (kind, rows, ids) of the entities to update, without nulls. None means all rows."""
     if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
         if vector.valid is None:
             yield vector.kind, None, vector.data
@@ -295,7 +296,7 @@ def _values(value: Compiled, chunk: Chunk, execution: Execution) -> Vector:
 def _named_rows(
     step: UpdateStep, chunk: Chunk, execution: Execution
 ) -> Iterator[tuple[str, IntArray]]:
-    """The names that values give, each with the rows that give it."""
+    """Yield each dynamic label or property key, with the rows that name it."""
     for name in step.names:
         values = boxed(name.evaluate(chunk, execution.context))
         if step.action == "dynamic_property" and any(isinstance(v, list) for v in values):
@@ -349,7 +350,7 @@ class UpdateOperator(Operator):
         chunks = consume(self.input, execution)
         if not chunks:
             return
-        # All rows at once: the fewer waves, the fewer steps.
+        # Run all rows as one chunk, which needs the fewest write sets.
         rows = concat_chunks(chunks)
         self.items.run(execution, rows)
         yield from slices(rows, execution.chunk_rows)
