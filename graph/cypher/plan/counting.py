@@ -80,16 +80,16 @@ class CountMatches(Step):
     runs only if counting is impossible or would be slower.
 
     Attributes:
-        parts: for each of ``tested``, its plan.
-        anchored: the input rows have the pattern's first node. Otherwise that is any node.
-        outputs: the nodes of the pattern that are asked for.
-        kept: the columns of the input that are asked for. With ``apart``, input rows stay apart
-            and in their order; otherwise there are no such columns.
-        weight: the column that says how many rows a row stands for; None if nobody asks. With
-            ``weighted``, the input has that column too.
-        rows_min: for fewer input rows, listing the matches is expected to take less time.
-        measures: only of a pattern that is counted by at most one node. A least or greatest value
-            needs a pattern with one term and no cycle.
+        parts: the plan for each entry of ``tested``.
+        anchored: the input rows bind the pattern's first node. Otherwise it can be any node.
+        outputs: the nodes of the pattern that later steps read.
+        kept: the input columns that later steps read. There are none unless ``apart`` is set.
+        apart: the results of different input rows are not merged, and keep the input's order.
+        weight: the column for the number of matches that a row stands for; None if it is unused.
+            With ``weighted``, the input already has that column.
+        rows_min: with fewer input rows than this, listing the matches is expected to be faster.
+        measures: further aggregates, allowed if the counts are grouped by at most one node.
+            ``min`` and ``max`` need a pattern with no cycle and one term (``terms.py``).
     """
 
     inner: Plan

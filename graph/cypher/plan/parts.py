@@ -12,11 +12,11 @@ class Gather(Step):
     """Runs ``input`` once for each range of ids (a *part*), and combines the rows of all parts.
 
     Attributes:
-        entity, label: the ids are those of each ``node`` or ``relationship`` with this label or
-            type; None: with any.
-        is_linear: the work of a part follows its size. Otherwise each part may repeat some work.
-        unique_keys: properties that all those nodes must have, since ``input`` takes them to tell
-            the nodes apart.
+        entity, label: the ranges cover the nodes or relationships (``entity``) with this label or
+            type, or all of them if ``label`` is None.
+        is_linear: a part's work is proportional to its size. Otherwise parts may repeat some work.
+        unique_keys: unique properties by which ``input`` identifies the scanned nodes, so every
+            one of these nodes must have them.
     """
 
     entity: str

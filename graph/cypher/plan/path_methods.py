@@ -86,14 +86,13 @@ class PathSummary(PathMethod):
     statement's original expressions.
 
     Attributes:
-        kept: the columns that later steps read, of the input and the target. The paths of one row
-            agree in these.
-        count: the column for the number of paths. Without it or a total, a path may be in
-            several rows.
-        step_lists: the columns for the nodes and the relationships on the paths. With these, each
-            row has a single step.
-        continued: later steps must avoid the path's relationships. A row then lists those that a
-            later step could reach again.
+        kept: the grouping keys, which are the input and target columns that later steps read.
+        count: the column for the number of paths. If there is neither a count nor a sum, a path
+            may contribute to several rows.
+        step_lists: the columns for the nodes and the relationships on the paths. If they are
+            given, each row holds a single hop.
+        continued: later steps must not reuse the path's relationships. Each row then lists the
+            relationships that a later step could reach again.
     """
 
     kept: tuple[str, ...]

@@ -1,4 +1,4 @@
-"""Matches that are only counted are not listed: a row says how many of them it stands for.
+"""Avoids listing matches that are only counted. Each row gets a *weight*: its number of matches.
 
 ``MATCH (u:User)-[r:KNOWS]->(f)-[:WROTE]->(p:Post) RETURN count(*) AS n``::
 
@@ -10,15 +10,15 @@
                                                Filter u:User
                                                RelationshipScan (u)-[r:KNOWS]->(f)
 
-That is possible below DISTINCT, below aggregates that ignore duplicates or can take a weight, and
-in a pattern that is counted or must exist, as long as the steps between handle each row alone and
-are not random. Each longest run of those steps that is a pattern (``counted_patterns.py``) becomes
-one ``CountMatches``, if many rows are expected, and at most two of its nodes are asked for apart
-from what it can aggregate itself. The other steps pass the weight on (eager aggregation; Yan,
-Larson 1995).
+The rule applies below DISTINCT, below aggregates that ignore duplicates or accept a weight, and
+inside COUNT { } and EXISTS { }. The steps in between must be deterministic, and handle each row
+independently. Each maximal run of these steps that forms a pattern (``counted_patterns.py``)
+becomes one ``CountMatches`` if many rows are expected. Later steps may read at most two of the
+pattern's nodes, not counting those that ``CountMatches`` can aggregate itself. The other steps pass
+the weight on (eager aggregation; Yan, Larson 1995).
 
-The count of one relationship whose far end nobody looks at is a node's ``Degree``. That has no
-fixed cost, so it is used however few rows are expected.
+Counting a single relationship whose other end is unused becomes a ``Degree`` step. That step has no
+fixed cost, so it is used even if few rows are expected.
 
 ``MATCH (u:User) RETURN u, COUNT { (u)-[:KNOWS]->() } AS n``::
 
@@ -54,13 +54,15 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["count_matches"]
 
-# The fixed cost of a link or a term, as the number of rows that can be listed in that time.
+# The fixed cost of counting, for each relationship of the pattern and each inclusion-exclusion term
+# (``plan/terms.py``). The unit is the time to list one row.
 _FIXED_ROWS = 2_000
 # With fewer source nodes than this, ``ends.py`` finds the ends of a chain faster.
 _FEW_SOURCES = 64
-# From this number of matches, finding the first is faster than counting all by intersections.
+# If an EXISTS has at least this number of matches, stopping at the first one is faster than
+# counting all of them by intersections.
 _MANY_MATCHES = 500
-# The cost of measuring one relationship, in listed matches.
+# Computing an aggregate's value for one relationship costs as much as listing this many matches.
 _MEASURED_ROWS = 3
 # Below this selectivity, a hash join is faster than testing the equality on each counted pair.
 _JOINED_SHARE = 0.05
@@ -79,14 +81,14 @@ def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
     return _Rewriter(statistics).visit(plan, _OuterRows(float(work_of(plan) >= _FIXED_ROWS), False))
 
 
-# An aggregation may leave its aggregates to the count below it, as measures.
+# The aggregation above a ``CountMatches``, if any. Its aggregates may be pushed into that step.
 _Reader = p.Aggregation | None
 
 
 class _OuterRows(NamedTuple):
-    """Where a plan runs: for how many outer rows, and whether those must stay apart.
+    """The estimated number of outer rows for a plan. With ``is_inner``, they must not be merged.
 
-    The rows are 0 in a plan that is too small to pay for any fixed cost.
+    ``rows`` is 0 if the plan is too small to justify a rewrite that has a fixed cost.
     """
 
     rows: float
@@ -105,17 +107,26 @@ class _WeightedPlan(NamedTuple):
 
 
 class _ChainRequirements(NamedTuple):
-    """The requirements on a chain of steps: the columns of each, and the reader of the last."""
+    """What a chain of steps must provide.
+
+    ``needs`` has the columns that are needed after each step. ``reader`` aggregates the chain's
+    output.
+    """
 
     needs: Sequence[Names]
     reader: _Reader
     is_sorted: bool  # the input is sorted, and groups must keep that order
-    is_given: bool  # a list or procedure gives the input; groups by its nodes keep that order
+    # The input comes from UNWIND or a procedure, and groups by its nodes must keep that order.
+    is_given: bool
     statistics: Statistics
 
 
 class _PatternSteps(NamedTuple):
-    """Steps that form a pattern, the incomplete step that counts it, and each node's own steps."""
+    """A run of ``steps`` that forms a pattern.
+
+    ``shape`` is a template for the counting step that replaces them. ``parts`` maps each node to
+    the steps that depend on that node alone.
+    """
 
     steps: Sequence[p.Step]
     shape: p.CountMatches | p.Degree
@@ -171,7 +182,7 @@ class _Rewriter:
         return replace(plan, input=self.visit(plan.input, place))
 
     def _without_optional(self, plan: p.Aggregation) -> p.Aggregation:
-        """Add up a count for each row, if the rows of an OPTIONAL MATCH are only counted."""
+        """Replace an OPTIONAL MATCH whose rows are only counted by a sum of per-row counts."""
         step, found = plan.input, self._fresh("found")
         if not isinstance(step, p.Optional) or is_random_step(plan) or is_random_step(step):
             return plan
@@ -188,7 +199,10 @@ class _Rewriter:
         return replace(plan, input=rows, aggregates=tuple(items))
 
     def _with_plain_counts(self, plan: p.Aggregation) -> p.Aggregation:
-        """Count rows in place of a variable of a pattern, or those that an OPTIONAL MATCH found."""
+        """Rewrite ``count(x)`` of a pattern variable so that it no longer reads ``x``.
+
+        It becomes ``count(*)``, or the count of a marker column if an OPTIONAL MATCH binds ``x``.
+        """
         for number, item in enumerate(plan.aggregates):
             if (counted := _counted_variable(item)) is not None:
                 mark = self._fresh("found")
@@ -235,12 +249,14 @@ class _Rewriter:
     def _weighted(
         self, top: p.Plan, needed: Names, counts: bool, place: _OuterRows, reader: _Reader = None
     ) -> _WeightedPlan:
-        """Plan weighted rows with the columns ``needed``. ``counts``: duplicates matter.
+        """Rewrite ``top`` to give weighted rows with the columns ``needed``.
+
+        ``counts`` says whether the number of duplicates matters.
 
         A ``CountMatches`` may omit the columns whose aggregates in ``reader`` it can compute.
         """
         chain: list[p.Step] = []
-        needs: list[Names] = []  # of the rows that each step gives
+        needs: list[Names] = []  # the columns that are needed after each step of ``chain``
         while isinstance(top, p.Step) and type(top) in _PASSING and not is_random_step(top):
             if (step := _trimmed(top, needed, counts)) is not None:
                 chain.insert(0, step)
@@ -265,7 +281,7 @@ class _Rewriter:
     def _passed(
         self, rows: _WeightedPlan, step: p.Step, counts: bool, place: _OuterRows
     ) -> _WeightedPlan:
-        """One more step on top of ``rows``, with its other plans rewritten."""
+        """Put a step on top of ``rows``, passing the weight on and rewriting its inner plans."""
         if isinstance(step, (p.RollUp, p.SemiApply)):
             return rows._replace(plan=self._asked(step, rows.plan, place))
         if isinstance(step, (p.Cartesian, p.HashJoin)):
@@ -330,7 +346,7 @@ class _Rewriter:
 
 
 def _fused(plan: p.Aggregation) -> p.Aggregation:
-    """An aggregation that computes the items of the projection below, if it reads each once."""
+    """Inline a projection into the aggregation above it, if each computed item is read once."""
     below = plan.input
     if not isinstance(below, p.Project) or only_narrows(below) or is_random_step(below):
         return plan
@@ -349,7 +365,7 @@ def _fused(plan: p.Aggregation) -> p.Aggregation:
 def _longest_run(
     chain: Sequence[p.Step], asked: _ChainRequirements, place: _OuterRows
 ) -> _PatternSteps | None:
-    """The longest run of the first steps that is a pattern which is worth counting."""
+    """Return the longest prefix of ``chain`` that forms a pattern worth counting, if any."""
     if not isinstance(chain[0], (p.Expand, p.RelationshipScan, p.IndexSeek)):
         return None
     gathered, longest = Gathered(), None
@@ -357,13 +373,13 @@ def _longest_run(
         if not gathered.take(step):
             return None if _is_join(step, gathered) else longest
         if not place.rows and len(gathered.links) > 1:
-            break  # a small plan can only gain a degree, which has one link
+            break  # A small plan can only use ``Degree``, which counts a single relationship.
         longest = _run_of(gathered, chain[:length], asked, place) or longest
     return longest
 
 
 def _is_join(step: p.Plan, gathered: Gathered) -> bool:
-    """Whether few pairs of a pattern's nodes pass an equality. ``memoize.py`` finds just those."""
+    """Whether a step is a selective equality in a two-hop pattern, which ``memoize.py`` joins."""
     if not isinstance(step, p.Filter) or getattr(step.predicate, "operator", "") != "=":
         return False
     is_within = len(gathered.links) == 2 and read_for(step, ()) <= gathered.columns
@@ -373,14 +389,14 @@ def _is_join(step: p.Plan, gathered: Gathered) -> bool:
 def _run_of(
     gathered: Gathered, run: Sequence[p.Step], asked: _ChainRequirements, place: _OuterRows
 ) -> _PatternSteps | None:
-    """The run of steps that has been gathered, if it can be counted and that is expected to pay."""
+    """Plan the count for the steps ``run``. Return None if that is impossible or does not pay."""
     pattern, needed = gathered.pattern(), asked.needs[len(run) - 1]
     if pattern is None:
         return None
     links = [link for link in pattern.links if link.relationship in needed]
     if needed & gathered.columns - {*pattern.nodes, *(link.relationship for link in links)}:
         return None
-    # each relationship is read anyway
+    # Counting gains nothing for a single hop whose relationships must each be read anyway.
     if len(pattern.links) == 1 and (links or pattern.links[0].tests):
         return None
     if (degree := _as_degree(gathered, run[0], needed)) is not None:
@@ -426,10 +442,10 @@ def _run_of(
 
 
 def _lists_last_link(last: p.Step, axes: set[str], statistics: Statistics, work: float) -> bool:
-    """Whether counting by ``axes`` would still give about one row for each match.
+    """Whether counts grouped by the nodes ``axes`` would still give about one row per match.
 
-    That is the case if the axes are the ends of the last expansion, and that follows too few
-    relationships to meet many of them twice. The steps before it may be counted instead.
+    That happens if ``axes`` are the two ends of the last expansion, and the expansion follows so
+    few relationships that it seldom repeats one. The steps before it may be counted instead.
     """
     if not isinstance(last, p.Expand) or last.into or axes != {last.source, last.target}:
         return False
@@ -437,9 +453,9 @@ def _lists_last_link(last: p.Step, axes: set[str], statistics: Statistics, work:
 
 
 def _as_degree(gathered: Gathered, first: p.Step, needed: Names) -> p.Degree | None:
-    """The step that counts a pattern of one link, if one of its ends can be any node.
+    """Return a ``Degree`` step for a one-hop pattern with an unused, unfiltered end, or None.
 
-    In place of a scan of relationships, it scans the nodes at the other end if those are fewer.
+    A relationship scan is replaced by a scan of the other end's nodes, if there are fewer of those.
     """
     link, *others = gathered.links
     looked_at = needed | {*gathered.parts, *(node for node, _ in gathered.labels)}
@@ -479,7 +495,10 @@ def _of_degree(step: p.RollUp | p.SemiApply, degree: p.Degree) -> p.Plan:
 
 
 def _helps_few_rows(rows: _WeightedPlan, reader: p.Plan) -> bool:
-    """Whether a small plan has gained a degree. A generated function cannot weigh a sum."""
+    """Whether to keep the rewrite of a small plan: it must have introduced a ``Degree`` step.
+
+    It must also have no weighted aggregate, since generated code cannot compute a weighted sum.
+    """
     items = reader.aggregates if isinstance(reader, p.Aggregation) else ()
     has_degree = rows.weight is not None or isinstance(rows.plan, p.Degree)
     return has_degree and all(len(item.arguments) < 2 for item in items)
@@ -493,7 +512,9 @@ def _counted_variable(item: p.AggregateItem) -> str | None:
 
 
 def _stops_sooner(listing: p.Plan, counting: p.Plan) -> bool:
-    """Whether a test of existence is better left to steps that stop at a row's first matches."""
+    """Whether an EXISTS is faster with ``listing``, which can stop early, than with
+    ``counting``.
+    """
     if not streams_in_order(listing, renumbered=True):
         return False
     if not streams_in_order(counting, renumbered=True):
@@ -520,12 +541,12 @@ def _has_few_sources(plan: p.Plan) -> bool:
 
 
 def _stacked(run: Sequence[p.Step], weight: str | None) -> p.Plan:
-    """The steps on top of an argument."""
+    """Stack the steps on a new ``Argument``, and make them pass on the column ``weight``."""
     return stacked([_passing(step, weight) for step in run], p.Argument(rows=run[0].input.rows))
 
 
 def _passing(step: p.Step, name: str | None) -> p.Step:
-    """A step that does not drop the column ``name``."""
+    """Change a step, if necessary, so that it passes on the column ``name``."""
     if name is None:
         return step
     if isinstance(step, p.Prune):
@@ -549,9 +570,10 @@ def _trimmed(step: p.Step, needed: Names, counts: bool) -> p.Step | None:
 
 
 def _marked(step: p.Plan, name: str, mark: str) -> p.Plan | None:
-    """The same plan if a pattern binds ``name`` in all of its rows; None if that is not known.
+    """Return ``step`` itself if a pattern guarantees that the variable ``name`` is never null.
 
-    If an OPTIONAL MATCH binds it, the plan gets a column ``mark`` that is null where ``name`` is.
+    If an OPTIONAL MATCH binds the variable, return the plan with a new column ``mark``, which is
+    null exactly where ``name`` is null. In any other case, return None.
     """
     if isinstance(step, p.Union):
         return step if all(_marked(part, name, mark) is part for part in step.parts) else None

@@ -37,7 +37,7 @@ def count_store(plan: p.Plan) -> p.Plan:
         return stored or plan
     if stored.what == "property":
         return plan
-    # With a key there is no row if nothing is counted.
+    # With a grouping key, an empty input must give no row, rather than a count of 0.
     some = p.Filter(stored, Binary(">", Variable(stored.name), Literal(0)))
     counts = tuple((item.name, Variable(item.name)) for item in plan.aggregates)
     return p.Project(some, (*plan.keys, *counts))
@@ -67,14 +67,15 @@ def _stored(plan: p.Aggregation) -> p.CountStore | None:
 def _counter(
     scan: p.Plan, own: Variable, item: p.AggregateItem
 ) -> tuple[str, str | None, tuple[str, ...]] | None:
-    """The fields of the ``CountStore`` for a count over the scan for ``own``, if there is one."""
+    """Return the ``CountStore`` fields for a count over a scan that binds ``own``, or None."""
     (value,), label = item.arguments or (own,), getattr(scan, "label", None)
     if isinstance(scan, (p.AllNodesScan, p.NodeLabelScan)):
         if isinstance(value, Property) and value.subject == own and not item.distinct:
             return ("property", value.key, ()) if label is None else None
         return ("node", label, ()) if value == own else None
     assert isinstance(scan, (p.Expand, p.RelationshipScan))
-    # Other than its ends, a relationship comes at most twice, and with DISTINCT counts once.
+    # An undirected pattern matches a relationship up to twice, and DISTINCT counts it once. An end
+    # node may repeat any number of times, so its distinct count is not stored.
     ends = () if item.distinct else [Variable(end) for end in (scan.source, scan.target) if end]
     what = "end" if ends and scan.direction is Direction.BOTH else "relationship"
     return (what, None, scan.types) if value in (own, *ends) else None

@@ -1,8 +1,8 @@
-"""Reads the pattern back out of the steps that list its matches, for ``count_matches.py``.
+"""Reconstructs a pattern from the plan steps that match it, for ``count_matches.py``.
 
-An expansion is a link. A filter goes to the link or node that it is about. Any other step that
-depends on one node alone, such as an OPTIONAL MATCH or a path from it, becomes a part of that
-node's own plan. A step that is none of these ends the pattern.
+Each expansion becomes a ``Link``. A filter is attached to the link or node that it tests. Any other
+step that depends on a single node, such as an OPTIONAL MATCH or a path from that node, goes into a
+separate plan for the node. The pattern ends at the first step that fits none of these cases.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ def only_narrows(step: p.Plan) -> bool:
 
 
 class Gathered:
-    """The pattern of the steps that have been taken so far.
+    """Builds a pattern from plan steps, which ``take`` adds one at a time.
 
-    ``anchor`` is the one node that comes from the rows below them. ``owners`` has the node on which
-    each column depends, and ``parts`` has the steps of each node's own plan.
+    ``anchor`` is the node that the input rows provide, if any. ``owners`` maps each column to the
+    node on which it depends. ``parts`` maps each node to the steps that depend on that node alone.
     """
 
     def __init__(self) -> None:
@@ -54,7 +54,7 @@ class Gathered:
         return {*self.owners, *(link.relationship for link in self.links)}
 
     def pattern(self) -> p.CountedPattern | None:
-        """The pattern with its links in an order in which they can be read; None if it has none."""
+        """Return the pattern with its links in traversal order; None if empty or disconnected."""
         if not self.links:
             return None
         reached, left, links = {self.anchor or self.links[0].source}, [*self.links], []
@@ -68,7 +68,7 @@ class Gathered:
         return p.CountedPattern(tuple(links), tuple(self.labels), tuple(self.unequal))
 
     def take(self, step: p.Plan) -> bool:
-        """Add the next step. After False, no other may be added."""
+        """Try to add the next step. After a result of False, no more steps may be added."""
         if only_narrows(step):
             return True
         if len(self.links) >= _LINKS_MAX or not self.columns.isdisjoint(bound_by(step)):
@@ -95,7 +95,7 @@ class Gathered:
         return True
 
     def _seek(self, step: p.IndexSeek) -> bool:
-        """A second lookup, which the planner has put before the links that lead to its node."""
+        """Absorb an index lookup that binds a node before the expansions reach it, as filters."""
         name = step.variable
         if step.entity != "node" or free_variables(step.values) or any(map(is_path, step.keys)):
             return False
@@ -138,7 +138,7 @@ class Gathered:
             own = {link.source, link.relationship, link.target}
             is_its_own = names <= own and (len(names) > 1 or link.relationship in names)
             if link.role == "each" and is_its_own:
-                if test not in link.tests:  # a recheck repeats an early test
+                if test not in link.tests:  # skip a recheck, which repeats an earlier predicate
                     self.links[number] = replace(link, tests=(*link.tests, test))
                 return True
         return False
@@ -155,7 +155,7 @@ class Gathered:
         return True
 
     def _of_two_nodes(self, step: p.Plan) -> bool:
-        """A test whether a relationship lies between two nodes of the pattern."""
+        """Absorb a [NOT] EXISTS test for one relationship between two nodes of the pattern."""
         if not isinstance(step, p.SemiApply):
             return False
         inner, after = below_run(step.inner, p.Filter, p.Prune)
@@ -189,5 +189,5 @@ def _unequal(test: Expression) -> list[str]:
 
 
 def _labels(test: Expression) -> list[tuple[str, str]]:
-    """The variable and each label of a plain test of labels."""
+    """Return the (variable, label) pairs that a predicate such as ``n:A:B`` requires."""
     return [(name, label) for name in free_variables(test) for label in labels_in([test], name)]

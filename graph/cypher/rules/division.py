@@ -1,4 +1,4 @@
-"""A second plan for a read, in which the steps above its first scan run in parts.
+"""Builds the parallel plan of a read, which splits its first scan into id ranges (*parts*).
 
 ``MATCH (m:Message)-->(t) RETURN t.name, count(*) AS n ORDER BY n LIMIT 5``::
 
@@ -9,12 +9,13 @@
                                  Expand
                                  NodeLabelScan m
 
-The parts take all steps that look at one row at a time. They also take an aggregation of which one
-key tells the first nodes apart, because then no group is in two parts. The step behind those is
-done twice if it is an aggregation, DISTINCT or ORDER BY with LIMIT: in each part, and over all.
+Each part runs all steps that handle rows independently. It also runs an aggregation if a grouping
+key identifies the scanned node, because then no group spans two parts. If the next step is an
+aggregation, a DISTINCT or an ORDER BY with LIMIT, it runs in two phases: in each part, and then
+over the results of all parts.
 
 Precondition: the plan only reads, and calls nothing that is random or has an effect. So any step
-may run again. It is not among ``RULES``, since a statement runs it only when it is long.
+may run again. This rewrite is not in ``RULES``, since only long-running statements use it.
 """
 
 from __future__ import annotations
@@ -36,7 +37,8 @@ __all__ = ["divided", "is_pure", "is_row_by_row"]
 
 # Whether a constraint keeps a property unique among the nodes with a label.
 IsUnique = Callable[[str, str], bool]
-# The columns that tell the first nodes apart: with None the node, or else the key of its property.
+# The columns that identify the scanned node. Each maps to None if it holds the node itself, or else
+# to the key of the unique property that it holds.
 _Identities = dict[str, str | None]
 
 _SCANS = (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)
@@ -55,7 +57,7 @@ def is_pure(plan: p.Plan) -> bool:
 
 
 def is_row_by_row(plan: p.Plan) -> bool:
-    """Whether a plan begins with a scan, and its parts have its rows without any merge."""
+    """Whether a plan is a scan followed by row-wise steps, so that its parts need no merging."""
     leaf, chain = split_chain(plan)
     first = _first_scan(chain) if isinstance(leaf, p.Argument) else None
     if first is None or not isinstance(chain[first], _SCANS) or has_state(plan):
@@ -64,7 +66,7 @@ def is_row_by_row(plan: p.Plan) -> bool:
 
 
 def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
-    """A pure plan with a ``Gather`` wherever it can have one.
+    """Parallelize a plan that ``is_pure``, by inserting a ``Gather`` wherever possible.
 
     A UNION is divided only below a step that needs all rows. Otherwise a later branch could not
     fall back to a serial run, since rows have already been returned.
@@ -128,7 +130,7 @@ def _scanned(scan: p.Step) -> tuple[str, str | None]:
 
 
 def _anchored(step: p.Step) -> tuple[p.Step, ...]:
-    """The step, or for a count over the whole graph, a scan and the count for its nodes."""
+    """Split a whole-graph ``CountMatches`` into a node scan and a count from the scanned nodes."""
     if not isinstance(step, p.CountMatches) or step.anchored:
         return (step,)
     node, (scan, *rest) = step.pattern.nodes[0], steps_of(step.inner)
@@ -145,15 +147,16 @@ def _is_row_wise(step: p.Plan) -> bool:
 
 
 def _is_limited(above: list[p.Step]) -> bool:
-    """Whether some steps may stop their input early."""
+    """Whether a LIMIT in ``above`` can stop its input early: no sort or aggregation precedes it."""
     ends = (kind for kind in map(type, above) if kind in (p.Aggregation, p.Limit, p.Sort, p.Top))
     return next(ends, None) is p.Limit
 
 
 def _is_linear(scan: p.Plan, chain: list[p.Step]) -> bool:
-    """Whether the parts of a scan and the steps above it take no longer in sum than one run.
+    """Whether splitting a scan and its steps into parts leaves the total work no larger.
 
-    The store may answer for a bare scan, or for one with a value, without reading each node.
+    That is false for a bare scan or a scan for one property value, which the store may answer
+    without reading each node.
     """
     if not isinstance(scan, _SCANS) or getattr(scan, "equal", None) is not None:
         return False
@@ -164,7 +167,7 @@ def _is_linear(scan: p.Plan, chain: list[p.Step]) -> bool:
 
 
 def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], bool]) -> _Identities:
-    """The columns that tell the first nodes apart behind a step."""
+    """Return the columns that identify the scanned node after a step, given those before it."""
     found: _Identities = {}
     for name in sorted(bound_by(step).union(known)):
         match value_below(step, Variable(name)):
@@ -176,7 +179,7 @@ def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], boo
 
 
 def _merged(step: p.Step, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:
-    """The first step that needs all rows, with as much of its work in the parts as is possible."""
+    """Put ``gather`` below a step that needs all rows. The parts pre-reduce them if possible."""
     if isinstance(step, p.Aggregation):
         return in_two_steps(step, gather)
     if isinstance(step, p.Distinct):

@@ -1,4 +1,4 @@
-"""Aggregates that read only a branch of each row are taken in a subquery for that row.
+"""Eager aggregation: aggregates over one branch of a pattern are computed in a per-row subquery.
 
 ``MATCH (u:User {id: $id})-[:KNOWS]->(f) MATCH (f)-[:KNOWS]->(g) RETURN u, f,
 count(DISTINCT g.id) AS n``::
@@ -12,10 +12,10 @@ count(DISTINCT g.id) AS n``::
                                                          Filter u.id = $id
                                                          NodeByLabelScan u:User {id: $id}
 
-``memoize.py`` then runs it once for each node (eager aggregation; Yan, Larson 1995). Counts,
-minima, maxima and averages of several branches can be merged. Sums and aggregates of distinct
-values need all rows of a group to have the same branch, so the branch's nodes must be among the
-keys.
+``memoize.py`` then runs the subquery once for each distinct node (Yan, Larson 1995). Counts,
+minima, maxima and averages from several runs of the subquery can be merged. Sums and DISTINCT
+aggregates require that all rows of a group get the same result from it, so the node at which the
+branch starts must be a grouping key.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ _FAN_OUT_MIN, _ROWS_MIN = 16, 16
 
 
 def eager_aggregates(plan: p.Plan) -> p.Plan:
-    """An aggregation in two steps, around the last branch that multiplies its rows."""
+    """Split an aggregation into a subquery over the last high-fan-out branch, and a final merge."""
     if not isinstance(plan, p.Aggregation) or not plan.aggregates or not plan.keys:
         return plan
     chain = steps_of(plan.input)
@@ -58,7 +58,8 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p
     bound = frozenset[str]().union(*map(bound_by, branch))
     if bound & free_variables(plan.keys) or not free_variables(plan.aggregates) <= bound:
         return None
-    # A recheck of the rows below waits until the branch is known to have a match.
+    # Postpone rechecks of the input rows until after the subquery, so that only a row with a match
+    # can raise a deferred error.
     later = [step for step in branch if is_recheck(step) and not read_for(step, ()) & bound]
     each = [
         replace(step, rows=step.rows / max(below.rows, 1.0)) for step in branch if step not in later
@@ -67,7 +68,8 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p
     seen, key = argument_names(inner, ()), key_of(below)
     if len(seen) != 1 or (key is not None and key <= seen) or is_random(plan) or writes(plan):
         return None
-    # Two equal keys, such as 1 and 1.0, may differ. A column from which a step goes out has nodes.
+    # The key must be a node, since other values can be equal but not identical, like 1 and 1.0. The
+    # source of an expansion is always a node.
     sources = {step.source for step in walk(inner) if isinstance(step, p.Expand)}
     is_same = seen <= sources and Variable(*seen) in dict(plan.keys).values()
     own: list[p.AggregateItem] = []
@@ -77,7 +79,8 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p
     found = partial_column(p.AggregateItem("", "count", (), False), own)
     inner = replace(inner, aggregates=tuple(own))
     names = tuple((item.name, int(Kind.OBJECT)) for item in own)
-    row = f"{p.HIDDEN}row eager {len(walk(inner))}"  # any such subquery within it is smaller
+    # The plan's size makes the name unique, since any nested subquery of this rule is smaller.
+    row = f"{p.HIDDEN}row eager {len(walk(inner))}"
     joined = p.Apply(below, inner, row, tuple(seen), names, rows=below.rows)
     matched = p.Filter(joined, Binary(">", found, Literal(0)), rows=below.rows)
     return replace(plan, input=stacked(later, matched), aggregates=tuple(merged))
@@ -86,7 +89,11 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p
 def _merged(
     item: p.AggregateItem, own: list[p.AggregateItem], is_same: bool
 ) -> p.AggregateItem | None:
-    """The aggregate of the branches' results. ``is_same``: those of a group are all the same."""
+    """Return the aggregate that merges the subquery's results for ``item``, or None if none can.
+
+    The subquery's aggregates are appended to ``own``. ``is_same`` says that all rows of a group get
+    the same result from the subquery.
+    """
     definition = definition_of(item.function)
     if not definition.partials or (item.function == "sum" and not is_same):
         return None

@@ -10,13 +10,13 @@
     Filter a.id = $id
     NodeByLabelScan a:User {id: $id}
 
-The statement asks for a set of nodes. The operators of a pattern enumerate its walks, of which
-there may be a thousand for each of these nodes; ``ExpandEnds`` keeps a node once for each hop
-instead, and its operator says why that is exact.
+This statement needs only a set of nodes. Plain expansions enumerate all walks, and there may be a
+thousand walks to each node. ``ExpandEnds`` instead removes duplicate nodes after each hop. Its
+operator explains why the result is exact.
 
-A chain of ``Expand`` qualifies if nobody asks for what lies on the way: its inner nodes and its
-relationships but for the rule that no relationship is used twice. Walks are better where they are
-few, and below a LIMIT, since the first of them may be enough.
+A chain of ``Expand`` steps qualifies if its inner nodes and relationships are unused, except for
+relationship uniqueness. Plain expansions are kept if there are few walks, or below a LIMIT, where
+the first walks may be enough.
 """
 
 from __future__ import annotations
@@ -33,14 +33,15 @@ from rayft.graph.cypher.syntax.variables import Names
 
 __all__ = ["ends"]
 
-# The minimum hops, and estimated walks per input row. Smaller chains have few duplicates to drop.
+# The rule needs at least _HOPS_MIN hops, and _WALKS_MIN estimated walks per input row. Smaller
+# chains have few duplicates to drop.
 _HOPS_MIN = 3
 _WALKS_MIN = 2_000
 _ROW_WISE = (p.Filter, p.Extend, p.Project, p.Prune)
 
 
 def ends(plan: p.Plan, limited: bool = False) -> p.Plan:
-    """The plan with ``ExpandEnds`` where it may be; ``limited``: few rows may be asked for."""
+    """Use ``ExpandEnds`` where possible. ``limited`` says that a LIMIT may stop the plan early."""
     limited = isinstance(plan, p.Limit) or (
         limited and isinstance(plan, (*_ROW_WISE, p.Distinct, p.Expand))
     )
@@ -59,7 +60,7 @@ def _below(plan: p.Plan, needed: Names) -> p.Plan:
 
 
 def _sources_once(step: p.Expand) -> p.Plan:
-    """Expand each node once, if the rows have nothing else and an earlier step may repeat it."""
+    """Deduplicate an expansion's source nodes, if they are its only input column and may repeat."""
     rows = step.input
     if not isinstance(rows, p.Prune) or rows.names != (step.source,):
         return step
@@ -70,7 +71,7 @@ def _sources_once(step: p.Expand) -> p.Plan:
 
 
 def _chain(top: p.Expand, needed: Names) -> p.Plan | None:
-    """The chain that ends with ``top`` as one node, if it is one and long enough."""
+    """Replace the chain of expansions that ends at ``top`` by ``ExpandEnds``, if it qualifies."""
     chain: list[p.Expand] = []
     step: p.Plan = top
     while isinstance(step, p.Expand) and step.target and not (step.into or step.names):

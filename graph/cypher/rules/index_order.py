@@ -12,11 +12,11 @@ With an index on ``:Post(at)``:
     Filter u:User                            Expand(All) (p)<-[r:WROTE]-(u)
     RelationshipScan (u)-[r:WROTE]->(p)      NodeIndexRange RANGE INDEX p:Post(at) ASC
 
-The rule follows the sort columns down the plan, through the *steps* that lie between, to the leaf
-that finds the node or relationship whose properties they are. If an index gives those in the wanted
-order (``ordered_access.py``), it becomes the leaf, and the sort goes. A LIMIT then ends the whole
-plan after a few rows. If the index gives only the first sort columns, ``Top`` stays and stops where
-these columns change.
+The rule traces the sort columns down the plan to the *leaf*: the scan or lookup of the entity whose
+properties they are. If an index provides the wanted order (``ordered_access.py``), an index scan
+replaces the leaf, and the sort is removed. A LIMIT then ends the whole plan after a few rows. If
+the index provides only the first sort columns, ``Top`` stays, and can stop once it has enough rows
+and those columns change.
 
 Most steps give their rows in the order of their input. The others run inside a ``KeepOrder``, which
 restores the order for each chunk. That also serves an aggregation whose groups each belong to one
@@ -47,26 +47,27 @@ __all__ = ["index_order"]
 _ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.VariableExpand)
 # These steps keep state across their whole input, so they cannot run chunk by chunk.
 _SPANNING = (p.Cartesian, p.Distinct, p.HashJoin)
-# Where duplicates do not matter, ``ends.py`` does better than to walk longer chains.
+# The maximum number of expansions in a ``plain`` trace. For longer chains, ``ends.py`` is faster if
+# duplicates do not matter.
 _PLAIN_EXPANSIONS_MAX = 2
 
-# A value to sort by, None if it cannot be traced, and whether it descends.
+# The sort keys. Each has an expression (None if it cannot be traced), and a flag for descending.
 Order = list[tuple[Expression | None, bool]]
 
 
 def index_order(plan: p.Plan, statistics: Statistics, one_row: bool) -> p.Plan:
-    """The plan with indexes in place of sorts. ``one_row``: its argument is a single row."""
+    """Replace sorts by ordered index scans. ``one_row`` says that the plan has one input row."""
     return _IndexOrderRule(statistics, one_row, count(1)).visit(plan)
 
 
 @dataclass(frozen=True)
 class _Trace:
-    """The way from a sort down to a leaf.
+    """The part of a plan between a sort and the scan or lookup (``leaf``) of its sort keys.
 
     Attributes:
-        steps: the nodes between them, the highest first.
-        loose: how many of the lowest steps it takes to include all that lose the order.
-        order: the sort values in terms of the leaf's variables.
+        steps: the steps between the sort and the leaf, the highest first.
+        loose: the number of steps from the leaf up to the last one that may reorder rows.
+        order: the sort keys in terms of the leaf's variables.
     """
 
     steps: list[p.Step]
@@ -88,7 +89,7 @@ class _IndexOrderRule:
     numbers: Iterator[int]
 
     def visit(self, plan: p.Plan) -> p.Plan:
-        # Any other plan than the input runs for one row at a time, or for none.
+        # An inner plan or a join's right side runs for one outer row at a time, or needs none.
         outer = plan.parts if isinstance(plan, (p.Union, p.Stages)) else p.children(plan)[:1]
         inner = self if self.one_row else replace(self, one_row=True)
         plan = with_children(
@@ -135,7 +136,7 @@ class _IndexOrderRule:
     def _ordered(
         self, plan: p.Plan, order: Order, *, limited: bool, extreme: bool = False
     ) -> tuple[p.Plan, int]:
-        """A plan for the same rows, and how many leading ``order`` keys sort them (maybe 0)."""
+        """Try to make ``plan`` use an index's order. Also return how many sort keys that covers."""
         trace = _traced(plan, order, self.statistics if limited else None)
         if trace is None or (not trace.plain and (extreme or not limited)) or has_state(plan):
             return plan, 0
@@ -165,9 +166,9 @@ class _IndexOrderRule:
 
 
 def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace | None:
-    """The way down to what binds the variable of the first sort value.
+    """Trace the first sort key down to the scan or lookup that binds its variable, if possible.
 
-    With ``statistics``, a pattern that begins with a scan elsewhere may be turned to begin there.
+    If ``statistics`` is given, a pattern may be reordered so that it starts at that variable.
     """
     steps: list[p.Step] = []
     highest_loose: int | None = None
@@ -176,7 +177,7 @@ def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace
         if isinstance(plan, OrderedLeaf) and plan.variable == variable:
             loose = 0 if highest_loose is None else len(steps) - highest_loose
             trace = _Trace(steps, loose, plan, order)
-            # Below DISTINCT, later rules would rather reorder the steps.
+            # Below a DISTINCT, leave a complex chain to the later rules, which reorder its steps.
             return trace if trace.plain or p.Distinct not in map(type, steps) else None
         if isinstance(plan, p.Cartesian) and (after := _scan_after(plan, variable)) is not None:
             plan = after
@@ -196,7 +197,7 @@ def _traced(plan: p.Plan, order: Order, statistics: Statistics | None) -> _Trace
 
 
 def _scan_after(plan: p.Cartesian, variable: str | None) -> p.Plan | None:
-    """The same rows with the right side above the left one, if it is a scan for ``variable``."""
+    """Turn a product whose right side scans ``variable`` into a scan on top of its left side."""
     match split_chain(plan.right):
         case p.Argument(), [p.NodeLabelScan() | p.IndexSeek() | p.IndexRange() as scan, *rest]:
             is_filtered = all(isinstance(step, p.Filter) for step in rest)
@@ -206,7 +207,7 @@ def _scan_after(plan: p.Cartesian, variable: str | None) -> p.Plan | None:
 
 
 def _loses_order(plan: p.Plan, variable: str | None) -> bool:
-    """Whether a step needs ``KeepOrder``, and gives the same rows inside it."""
+    """Whether a step may reorder its rows, and wrapping it in ``KeepOrder`` is a valid remedy."""
     if isinstance(plan, p.Aggregation):
         return variable is not None and Variable(variable) in dict(plan.keys).values()
     if isinstance(plan, p.Apply):
@@ -215,13 +216,15 @@ def _loses_order(plan: p.Plan, variable: str | None) -> bool:
 
 
 def _hands_order_on(step: p.Plan) -> bool:
-    """Whether a step keeps the order, and may get other rows first, or run in a ``KeepOrder``."""
+    """Whether a step preserves order, and tolerates a reordered input or a ``KeepOrder``
+    wrapper.
+    """
     is_fixed = is_write(step) or isinstance(step, (p.Argument, p.KeepOrder, p.Recall))
     return keeps_order(step) and not is_fixed
 
 
 def _filters(steps: Sequence[p.Plan]) -> list[Expression]:
-    """The predicates that rows must pass before any step gives names another meaning."""
+    """Return the filter predicates below the lowest step that may rebind variables."""
     naming = p.Aggregation, p.Extend, p.Project
     before = takewhile(lambda step: type(step) not in naming, reversed(steps))
     return [test for step in before if isinstance(step, p.Filter) for test in ensured_by(step)]

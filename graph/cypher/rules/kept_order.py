@@ -1,4 +1,4 @@
-"""Rows that ORDER BY has sorted keep their order through later clauses, wherever that shows.
+"""Preserves the order from an ORDER BY through later clauses, wherever it is observable.
 
 ``MATCH (u:User) WITH u ORDER BY u OPTIONAL MATCH (u)-->(p) RETURN p``::
 
@@ -11,9 +11,10 @@
     NodeByLabelScan u:User        Projection u
                                   NodeByLabelScan u:User
 
-Generated code takes one row after another. Some operators do not: OPTIONAL MATCH, for one, gives a
-chunk's rows without a match last. The order shows in the result, in a LIMIT, in a write, and in an
-aggregate such as ``collect``. It does not show below another sort.
+Generated code always processes rows in order, but some vectorized operators do not. For example,
+OPTIONAL MATCH puts the unmatched rows of each chunk last. The order is observable in the result, in
+a LIMIT, in a write, and in an aggregate such as ``collect``. It is not observable below another
+sort.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ __all__ = ["kept_order"]
 
 
 def kept_order(plan: p.Plan) -> p.Plan:
-    """The plan with a ``KeepOrder`` around each step that would lose an order which shows."""
+    """Wrap a ``KeepOrder`` around each step that would destroy an observable sort order."""
     return _visit(plan, True, count(1))
 
 
@@ -59,7 +60,7 @@ def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int]) -> p.Plan:
 
 
 def _shows_below(step: p.Plan, shows: bool) -> bool:
-    """Whether the order of a step's input shows, given whether that of its own rows does."""
+    """Whether the order of a step's input is observable. ``shows`` says that for its output."""
     if isinstance(step, p.Aggregation):
         gathers = any(item.function.startswith(("collect", "apoc.")) for item in step.aggregates)
         return gathers or (shows and bool(step.keys))
@@ -69,7 +70,7 @@ def _shows_below(step: p.Plan, shows: bool) -> bool:
 
 
 def _loses_order(step: p.Step) -> bool:
-    """Whether a step mixes its input rows, and gives the same rows if it must keep them apart."""
+    """Whether a step may reorder its rows, and wrapping it in ``KeepOrder`` is a valid remedy."""
     if getattr(step, "pooled", False) or (isinstance(step, p.Apply) and not step.imports):
         return False
     if isinstance(step, p.Sort) or not getattr(step, "apart", True):

@@ -1,4 +1,4 @@
-"""An aggregate needs no DISTINCT if its value and the grouping keys are a key of its rows.
+"""Drops DISTINCT from an aggregate if its argument and the grouping keys form a unique key.
 
 ``MATCH (u:User)-[r:KNOWS]->(f) RETURN u, count(DISTINCT r) AS n``::
 
@@ -6,7 +6,8 @@
     Filter u:User                                   Filter u:User
     RelationshipScan (u)-[r:KNOWS]->(f)             RelationshipScan (u)-[r:KNOWS]->(f)
 
-People write DISTINCT against the product of several OPTIONAL MATCHes, which earlier rules remove.
+Users often write DISTINCT to undo the duplicates from several OPTIONAL MATCHes. Earlier rules may
+already have removed the source of those duplicates.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A path is built only for the rows that pass the filters after it, and not for its length.
+"""Builds paths after the filters, and computes their lengths without building them.
 
 ``MATCH p = (a:User)-[r*]->(b) WHERE NOT (b)-->() RETURN length(p) AS n``::
 
@@ -9,9 +9,9 @@
     VarLengthExpand(All) (a)-[r*1..]->(b)      VarLengthExpand(All) (a)-[r*1..]->(b)
     NodeByLabelScan a:User                     NodeByLabelScan a:User
 
-``column_lifetimes.py`` then drops this ``BuildPath``. An expansion gives its lists of relationships
-without making them (``values/nested/``), so ``size(r)`` costs the same for any length. The nodes
-and relationships of a fixed path are lists of its variables.
+``column_lifetimes.py`` then drops this ``BuildPath``. An expansion does not materialize its lists
+of relationships (``values/nested/``), so ``size(r)`` takes constant time. For a fixed-length path,
+``nodes(p)`` and ``relationships(p)`` become lists of the pattern's variables.
 """
 
 from __future__ import annotations
@@ -38,13 +38,13 @@ from rayft.graph.cypher.syntax.variables import descendants, free_variables, rew
 
 __all__ = ["late_paths"]
 
-# Each part of a path makes an expression one level higher.
+# The maximum number of path parts over which a ``reduce`` is split. Each part nests it deeper.
 _PARTS_MAX = 8
 _Step = p.Filter | p.Extend | p.Project | p.Aggregation | p.SemiApply
 
 
 def late_paths(plan: p.Plan) -> p.Plan:
-    """A step on top of a ``BuildPath``, without the path's length, and below it if it can be."""
+    """Rewrite the step above a ``BuildPath`` to avoid the path, and move it below if possible."""
     if not isinstance(plan, _Step):
         return plan
     step = _with_sort_keys(plan) if isinstance(plan, p.Extend) else plan
@@ -62,7 +62,7 @@ def late_paths(plan: p.Plan) -> p.Plan:
 
 
 def _with_sort_keys(keys: p.Extend) -> p.Extend | p.Project:
-    """One projection in place of two, if the upper one reads only what the lower one hands on."""
+    """Merge an ``Extend`` into the projection below, if it reads only passed-through columns."""
     below = keys.input
     if not isinstance(below, p.Project) or has_state((keys.items, below.items)):
         return keys
@@ -73,7 +73,7 @@ def _with_sort_keys(keys: p.Extend) -> p.Extend | p.Project:
 
 
 def _lengths_first(step: p.Project, path: p.BuildPath, lists: set[str]) -> p.Plan:
-    """A projection of a path and its length, with the length known before the path is built.
+    """For a projection of a path and its length, compute the length before building the path.
 
     So ``top.py`` can sort by the length first.
     """
@@ -92,7 +92,7 @@ def _lengths_first(step: p.Project, path: p.BuildPath, lists: set[str]) -> p.Pla
 
 
 def _lists_among(path: p.BuildPath) -> set[str] | None:
-    """Those of a path's columns of relationships that hold lists; None if that is not known."""
+    """Return the path's relationship columns that hold lists, or None if that is not known."""
     unknown, lists = set(path.relationships), set()
     for step in reversed(chain_of(path.input)):
         found = unknown & bound_by(step)
@@ -105,7 +105,7 @@ def _lists_among(path: p.BuildPath) -> set[str] | None:
 
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
-    """The step with the sizes of the path's ``lists`` in place of its length, and its ends."""
+    """Rewrite reads of a path's length, ends and elements to use the underlying columns."""
     nodes = call("nodes", Variable(path.variable))
     sizes = [call("size", Variable(name)) for name in path.relationships if name in lists]
     sizes += [Literal(1)] * (len(path.relationships) - len(sizes))
@@ -133,7 +133,7 @@ def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
 
 
 def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
-    """A ``reduce`` over a path's relationships, as one for each part of the path in turn."""
+    """Split a ``reduce`` over a path's relationships into nested ones, one per part of the path."""
     total, value = Variable(fold.accumulator), fold.initial
     is_plain = isinstance(fold.body, Binary) and total in (fold.body.left, fold.body.right)
     if (

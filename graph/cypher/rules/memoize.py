@@ -12,13 +12,15 @@ p``::
     NodeByLabelScan u:User {id: $id}    Filter u.id = $id
                                         NodeByLabelScan u:User {id: $id}
 
-That is a dependent join with the duplicate-free domain of its arguments (Neumann, Kemper 2015). A
-*branch* is a subquery, an OPTIONAL MATCH, a pattern in an expression or an expansion, with the
-next steps that need nothing else of the row. It must not write or be random, must take far more
-work than it gives rows, and its arguments must not be a key of the input.
+This is a dependent join over the distinct values of its arguments (Neumann, Kemper 2015). The
+cached steps are called a *branch*. A branch begins with a subquery, an OPTIONAL MATCH, a pattern
+expression or an expansion, and includes the following steps that need no other input columns. It
+must not write or be random, and it must process far more rows than it returns. Its arguments must
+not be a unique key of the input, or they would never repeat.
 
-A test that compares the branch with the rest of the row stays outside. If it is an equality, the
-branch's rows are hashed by their side of it, so that each input row meets only its matches.
+A predicate that compares the branch's output with other input columns stays outside the cache. For
+an equality, the cached rows are hashed by the compared value, so that each input row meets only its
+matches.
 """
 
 from __future__ import annotations
@@ -50,15 +52,18 @@ from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = ["memoize"]
 
-# In a smaller graph no branch takes long.
+# In a graph with fewer nodes and relationships than this, no step is slow enough for caching.
 _ENTITIES_MIN = 2_000
-# The minimum number of rows that a branch must process per input row, and per output row.
+# To be cached, steps must process at least _WORK_MIN rows per input row, and at least _GAIN_MIN
+# rows per output row.
 _WORK_MIN, _GAIN_MIN = 8.0, 3.0
-# A first step with less work leads to the node at which the work begins, which repeats more often.
+# The first cached step must process at least this number of rows per input row. After a cheaper
+# step, it is better to cache by the node that the step reaches, which repeats more often.
 _FIRST_WORK_MIN = 2.0
 # The cost of a row of a search, relative to a row of an expansion.
 _SEARCH_WORK = 4.0
-# If the first row is enough, stopping early beats finishing a branch with more rows than this.
+# Under EXISTS or LIMIT, steps with more output rows than this are not cached, because stopping
+# early is faster than computing all rows for the cache.
 _FEW_ROWS = 16.0
 # Nodes up to this mean degree are treated as having a single relationship.
 _ONE_DEGREE_MAX = 1.5
@@ -69,7 +74,7 @@ _FIRST = (*_JOINS, *_SEARCHES, p.Expand, p.IndexRange, p.IndexSeek)
 
 
 def memoize(plan: p.Plan, names: Sequence[str], statistics: Statistics) -> p.Plan:
-    """The plan with a ``Memoize`` around each branch; ``names``: what the result needs."""
+    """Wrap a ``Memoize`` around the steps worth caching. ``names`` are the result's columns."""
     if statistics.nodes + statistics.relationships < _ENTITIES_MIN:
         return plan
     return _MemoizeRule(statistics, count(1)).visit(plan, frozenset(names), frozenset())
@@ -77,9 +82,12 @@ def memoize(plan: p.Plan, names: Sequence[str], statistics: Statistics) -> p.Pla
 
 @dataclass(frozen=True)
 class _ChainPrefix:
-    """The first ``length`` steps of a chain: those ``inside`` a memo, and the tests ``outside``.
+    """A candidate for caching: the first ``length`` steps of a chain.
 
-    ``work`` and ``rows`` are expected for one input row.
+    The steps ``inside`` are cached by the columns ``keys``. The predicates ``outside`` run
+    afterwards.
+
+    ``work`` and ``rows`` estimate the processed rows and the output rows per input row.
     """
 
     keys: Names
@@ -90,10 +98,11 @@ class _ChainPrefix:
     equal: tuple[Expression, Expression] | None = None
     work: float = 0.0
     rows: float = 1.0
-    is_guarded: bool = False  # a test outside may keep rows from a step that would fail for them
+    # Whether an ``outside`` predicate may protect later steps from rows that would raise an error.
+    is_guarded: bool = False
 
     def with_step(self, step: p.Step, share: float) -> _ChainPrefix:
-        """With one more step inside, which gives ``share`` rows for each of its input."""
+        """Add a step to the cached ones. ``share`` is its number of output rows per input row."""
         return replace(
             self,
             inside=(*self.inside, step),
@@ -103,7 +112,7 @@ class _ChainPrefix:
         )
 
     def with_test(self, test: Expression, share: float) -> _ChainPrefix:
-        """With one more test outside."""
+        """Add a predicate that runs after the cache. An equality may become its hash key."""
         branch = replace(self, outside=(*self.outside, test), is_guarded=True)
         for left, right in equal_sides(test) if _is_safe(test) and not self.equal else ():
             is_apart = not free_variables(left) & self.bound
@@ -142,7 +151,7 @@ class _MemoizeRule:
     def visit(
         self, plan: p.Plan, needed: Names, key: Key, constants: Names = frozenset()
     ) -> p.Plan:
-        """The plan with memos. ``key`` is that of all rows of its argument together.
+        """Insert ``Memoize`` steps. ``key`` is a unique key over all input rows of the plan.
 
         ``constants`` are the columns that have one value in all rows.
         """
@@ -180,7 +189,7 @@ class _MemoizeRule:
     def _branch(
         self, chain: Sequence[p.Step], key: Key, constants: Names, singles: Names
     ) -> _ChainPrefix | None:
-        """The branch of the first steps that gains most, if any gains enough."""
+        """Return the prefix of ``chain`` that gains most from caching, if any gains enough."""
         first = chain[0]
         if key == frozenset() or not isinstance(first, _FIRST) or _work(first) < _FIRST_WORK_MIN:
             return None
@@ -201,7 +210,7 @@ class _MemoizeRule:
     def _longer(
         self, branch: _ChainPrefix, step: p.Step, constants: Names, singles: Names
     ) -> _ChainPrefix | None:
-        """The branch with one more step; None if that cannot belong to it."""
+        """Extend the cached steps by ``step``. Return None if it cannot be included."""
         if not isinstance(step, (*_FIRST, p.Filter, p.Prune)) or getattr(step, "pooled", False):
             return None
         if (
@@ -232,7 +241,11 @@ class _MemoizeRule:
         return self._closed(branch, step, foreign) if isinstance(step, p.Expand) else None
 
     def _closed(self, branch: _ChainPrefix, step: p.Expand, foreign: Names) -> _ChainPrefix | None:
-        """With a relationship back to a node of the row, if the branch's nodes have about one."""
+        """Include an expansion that leads back to a node of the input row, if its degree is near 1.
+
+        The expansion is cached with a free end, and an equality outside compares that end with the
+        node.
+        """
         step = turned(step) if step.source in foreign else step
         if not step.into or foreign != {step.target} or step.source not in branch.bound:
             return None
@@ -250,7 +263,8 @@ class _MemoizeRule:
             replace(step, names=(*step.names, *sorted(tested))) if type(step) is p.Prune else step
             for step in branch.inside
         ]
-        # The first step has had its turn, whichever constants the later ones read.
+        # Look for nested caches. Passing the first step's arguments as the unique key keeps that
+        # step from being cached again, even if later steps also read constant columns.
         own = read_for(inside[0], bound_by(inside[0]))
         inner = self.visit(
             stacked(inside, p.Argument(rows=below.rows)), names, own, branch.keys - own

@@ -1,4 +1,4 @@
-"""Which range of which index gives the nodes or relationships of a leaf in a wanted order.
+"""Chooses an index range that can replace a scan or lookup, and gives a wanted sort order.
 
 An index on (a, b, c) is sorted by ``b, c`` where ``a`` equals one value. Its range comes from the
 leaf and from the filters above it, which all stay. An OR narrows the range to the span of its
@@ -35,9 +35,10 @@ __all__ = ["LeafRequirements", "OrderedLeaf", "ordered_access"]
 # The steps that an ordered scan of an index can replace.
 OrderedLeaf = p.IndexRange | p.IndexSeek | p.NodeLabelScan | p.RelationshipScan
 
-# An OR with more branches is left to its filter.
+# An OR with more branches than this is not used to narrow the index range.
 _BRANCHES_MAX = 8
-# Below DISTINCT, an ordered scan reads too much per output row if keys have more entries than this.
+# Below DISTINCT, an index with more entries per distinct key than this is not scanned for its
+# order, because the scan would read too many entries per output row.
 _DISTINCT_ENTRIES_MAX = 64
 
 
@@ -65,7 +66,7 @@ class LeafRequirements:
 def ordered_access(
     leaf: OrderedLeaf, wanted: LeafRequirements, statistics: Statistics
 ) -> tuple[p.Plan, int] | None:
-    """A plan for the rows of ``leaf``, and by how many keys of the wanted order it is sorted."""
+    """Return an ordered replacement for ``leaf``, and the number of sort keys that it provides."""
     if isinstance(leaf, p.RelationshipScan):
         if len(leaf.types) != 1 or leaf.source == leaf.target:
             return None
@@ -118,7 +119,7 @@ def _branches(tests: Conditions, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
 
 
 def _alternatives(test: Expression) -> list[list[Expression]]:
-    """The predicate as an OR of ANDs, cut off where there are too many."""
+    """Convert a predicate to an OR of ANDs, truncated to ``_BRANCHES_MAX + 1`` branches."""
     if not isinstance(test, Binary) or test.operator not in ("AND", "OR"):
         return [[test]]
     left, right = _alternatives(test.left), _alternatives(test.right)
@@ -129,7 +130,7 @@ def _alternatives(test: Expression) -> list[list[Expression]]:
 def _scan(
     leaf: OrderedLeaf, label: str, index: IndexUse, tests: Conditions, wanted: LeafRequirements
 ) -> tuple[p.IndexRange, int]:
-    """The ordered scan of one index, and by how many of the wanted keys it sorts."""
+    """Return an ordered scan of one index, and the number of sort keys that it provides."""
     equal = tests.equal
     free = [key for key in index.keys if key not in equal] if index.kind == "range" else []
     provided = used = 0
@@ -150,7 +151,11 @@ def _scan(
 
 
 def _timing(leaf: p.Plan) -> p.Timing:
-    """An ordered scan leaves errors to the filters that it reads, unless its leaf had none."""
+    """Choose how the ordered scan that replaces ``leaf`` handles errors in its bounds.
+
+    It defers them to the filters from which it took the bounds. But a lookup with computed values
+    may have no such filter, so its timing is kept.
+    """
     if not isinstance(leaf, (p.IndexRange, p.IndexSeek)):
         return p.Timing.EARLY
     given = leaf.values if isinstance(leaf, p.IndexSeek) else leaf.given
@@ -175,7 +180,7 @@ def _beats_sorting(
     wanted: LeafRequirements,
     statistics: Statistics,
 ) -> bool:
-    """Whether ``scan`` is worth taking in place of a plain one."""
+    """Whether the ordered index ``scan`` is likely to beat a plain scan followed by a sort."""
     if not wanted.limited:
         keeps_most = all(isinstance(test, (HasLabels, IsNull)) for test in wanted.filters)
         return not wanted.distinct and (bool(scan.given) or keeps_most)

@@ -1,4 +1,4 @@
-"""An aggregation as two: one in each part of a read, and one over the rows of all parts.
+"""Splits an aggregation for parallel execution: a partial one per part, and a final merge.
 
 ``RETURN k, count(*) AS n, avg(x) AS a, count(DISTINCT y) AS d``::
 
@@ -6,8 +6,9 @@
     Gather
     Aggregation k, y, count(*) AS n, partial_sum(x) AS s, count(x) AS c
 
-The arguments of aggregates that ignore duplicates become further keys of the parts. If an aggregate
-needs every value, as ``collect`` and ``stDev`` do, the parts only compute keys and arguments.
+The argument of a DISTINCT aggregate becomes an additional grouping key of the partial aggregation.
+If an aggregate needs every value, as ``collect`` and ``stDev`` do, the parts only compute keys and
+arguments.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ __all__ = ["in_two_steps"]
 
 
 def in_two_steps(plan: p.Aggregation, gather: Callable[[p.Plan], p.Plan]) -> p.Aggregation:
-    """The same aggregation, with ``gather`` between its steps."""
+    """Split an aggregation into a partial and a final phase, with ``gather`` between them."""
     columns: dict[str, Expression] = {}
     first: list[p.AggregateItem] = []
 

@@ -10,12 +10,12 @@ __all__ = ["multiplies"]
 
 
 def multiplies(plan: p.Plan) -> bool:
-    """Whether a plan combines all rows of one part with all of another, and neither is one node."""
+    """Whether a plan has a Cartesian product in which neither side is a simple lookup."""
     products = (step for step in walk(plan) if isinstance(step, p.Cartesian))
     return any(not (_single(step.input) or _single(step.right)) for step in products)
 
 
 def _single(plan: p.Plan) -> bool:
-    """Whether a part finds its rows through an index or an id, or has none of its own."""
+    """Whether one side of a product is just a lookup by index or id, or the plan's argument."""
     plan, _ = below_run(plan, p.Filter, p.Prune, p.Project)
     return isinstance(plan, (p.Argument, p.IndexSeek, p.IdSeek))

@@ -1,11 +1,12 @@
-"""Whether a plan gives the same rows in the same order, however its first scan is cut.
+"""Decides whether a parallel run of a plan gives the same rows and order as a serial run.
 
 The row order of many steps depends on chunk boundaries: OPTIONAL MATCH, for example, puts the
 unmatched rows last in each chunk. Parallel and serial runs have different chunks. So a read is
 divided automatically only if all steps keep the order of their input, or if a later step makes that
 order irrelevant: an aggregation to one row, or an ORDER BY without ties between different rows.
 
-Sums of floats depend on the order, too. Types are not known here, so a run refuses those.
+Sums of floats depend on the order, too. Types are unknown here, so that case is refused at run
+time.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from rayft.graph.cypher.syntax import Direction
 
 __all__ = ["is_repeatable"]
 
-# These choose one of several equally good answers.
+# These steps pick arbitrarily among equally good paths, so their result may vary between runs.
 _CHOOSING = (p.SelectPaths, p.ShortestPath)
 
 
@@ -40,7 +41,7 @@ def is_repeatable(plan: p.Plan) -> bool:
 
 
 def _order(step: p.Plan) -> tuple[bool, Key]:
-    """Whether a plan's row order is deterministic, and the key of its rows in case it is not."""
+    """Return whether a plan's row order is deterministic, and a key by which a sort makes it so."""
     below = getattr(step, "input", None)
     inner = [_order(child)[0] for child in p.children(step) if child is not below]
     if isinstance(step, _CHOOSING) or (getattr(step, "mode", "") == "collect" and not all(inner)):
@@ -72,7 +73,7 @@ def _is_exact(item: p.AggregateItem, is_ordered: bool) -> bool:
 
 
 def _may_be_stored(below: p.Plan, keys: int) -> bool:
-    """Whether the store may know the distinct values of a scan, which it has in its own order."""
+    """Whether the store may supply a scan's distinct values directly, in a different order."""
     scan = below.input if isinstance(below, p.Project) else below
     return keys == 1 and isinstance(scan, (p.AllNodesScan, p.NodeLabelScan))
 
@@ -86,7 +87,7 @@ def _keeps_order(step: p.Plan) -> bool:
         if getattr(step, "types", ())[1:] or getattr(step, "direction", None) is Direction.BOTH:
             return False
         below, _ = below_run(step.input, p.Extend, p.Filter, p.Project, p.Prune)
-        return isinstance(below, p.Argument)  # so the scan runs for one row
+        return isinstance(below, p.Argument)  # the scan keeps the order only for one input row
     return isinstance(step, p.Unwind) or (keeps_order(step) and repeats_no_rows(step))
 
 

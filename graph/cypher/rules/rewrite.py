@@ -37,14 +37,14 @@ class _Given(NamedTuple):
     names: tuple[str, ...]
     statistics: Statistics
     one_row: bool
-    kinds: set[type]  # of the steps that the planner has made
+    kinds: set[type]  # the classes of the steps in the original plan
 
 
 _Rule = Callable[[p.Plan, _Given], p.Plan]
 
 
 def _with_any(rule: _Rule, *kinds: type) -> _Rule:
-    """A rule that has nothing to do unless the planner has made a step of one of these kinds."""
+    """Wrap a rule so that it runs only if the original plan has a step of one of these kinds."""
     return lambda plan, given: plan if given.kinds.isdisjoint(kinds) else rule(plan, given)
 
 
@@ -53,14 +53,14 @@ def _at_each_node(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
 
 
 def _after_one_row(rule: Callable[[p.Plan], p.Plan], *kinds: type) -> _Rule:
-    """The same for a rule that relies on keys, which hold only for one row of the argument."""
+    """Like ``_at_each_node``, for a rule that needs unique keys, and thus a single input row."""
     return _with_any(lambda plan, given: bottom_up(plan, rule) if given.one_row else plan, *kinds)
 
 
-# A test runs statements with and without each of these.
+# The rules in the order in which they run. A test compares results with and without each rule.
 RULES: dict[str, _Rule] = {
     "consecutive_creates": _at_each_node(consecutive_creates, p.Create),
-    "stages": lambda plan, _: in_stages(plan),  # the rules after this one may recurse
+    "stages": lambda plan, _: in_stages(plan),  # bounds the depth, so later rules may recurse
     "semi_apply": _at_each_node(semi_apply, p.RollUp),
     "top": _at_each_node(top, p.Sort),
     "count_store": _at_each_node(count_store, p.Aggregation, p.RollUp),
@@ -109,7 +109,8 @@ def rewrite_plan(
 ) -> p.Plan:
     """The plan after all rewrites; ``names``: the result's columns.
 
-    ``one_row``: whether the plan begins with a single row, as all but pieces of a statement do.
+    ``one_row`` says that the plan's input is a single row. That is false only for the later pieces
+    of a statement with CALL IN TRANSACTIONS.
 
     Raises:
         LimitError: the plan is too large or too deep to be run.

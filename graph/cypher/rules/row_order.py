@@ -6,9 +6,9 @@
       Create (p), (u)-[r:WROTE]->(p)          Create (p), (u)-[r:WROTE]->(p)
     NodeByLabelScan u:User                  NodeByLabelScan u:User
 
-It must be as if it ran for one row after another, each seeing what those before it wrote. The
-write operators themselves keep to that for the rows that they are given: SET goes in waves, MERGE
-finds what earlier rows created. So the rows may run together if
+The result must be the same as if the subquery ran for one row after another, and each run saw the
+earlier writes. Each write operator guarantees that within its own input: SET applies dependent rows
+in successive batches, and MERGE finds what earlier rows created. So the rows may run together if
 
 * what one write does is neither read nor overwritten by anything else in the inner plan, and
 * each write gets its rows in the order of the outer rows.
@@ -18,8 +18,8 @@ properties counts as part of its creation, and a MERGE of a relationship to it r
 other rows. Two MERGEs of a node by the same labels and keys commute if equal values are also
 identical: a guard ensures that 1.0 does not occur beside 1.
 
-A uniqueness constraint sees the values of all rows, also one that each row holds only for a while.
-So these exceptions do not apply where a row may replace a value that it has written.
+A uniqueness constraint checks the values of all rows together, even temporary values. So these
+exceptions do not apply if a row may overwrite a value that it has written.
 
 ``algebra/effects.py`` defines the reads and writes of each plan node. ``SET n += row`` is the
 exception, because its keys are in the data. It gets a *guard*, which checks the maps of a chunk
@@ -63,7 +63,7 @@ _EXACT = s.ValueType((s.TypeName("INTEGER"), s.TypeName("STRING"), s.TypeName("B
 
 
 def row_order(plan: p.Plan) -> p.Plan:
-    """An ``Apply`` that writes with its rows in order, and ``each_row`` set where it must be."""
+    """Keep a writing subquery's rows in order, and decide whether they must run one at a time."""
     if not isinstance(plan, p.Apply) or not plan.writes:
         return plan
     inner = _ordered(plan.inner)
@@ -82,7 +82,8 @@ def row_order(plan: p.Plan) -> p.Plan:
 
 def _ordered(plan: p.Plan) -> p.Plan:
     """The plan with a ``RowOrder`` below each write whose input might be out of order."""
-    if isinstance(plan, (p.Apply, p.Merge)):  # an inner plan has been looked at already
+    # The rule runs bottom-up, so it has already processed this step's inner plan.
+    if isinstance(plan, (p.Apply, p.Merge)):
         step: p.Plan = replace(plan, input=_ordered(plan.input))
     else:
         step = with_children(plan, _ordered)
@@ -101,11 +102,11 @@ def _keeps_order(plan: p.Plan) -> bool:
     return True
 
 
-# --------------------------------------------------------------------------- who notices whom
+# --------------------------------------------------------------------------- conflicts
 
 
 def _created(plan: p.Plan) -> set[str]:
-    """The variables that certainly hold what CREATE has made for the row."""
+    """Return the variables that certainly hold an entity which CREATE made for the current row."""
     if isinstance(plan, p.Project):
         return {name for name in _created(plan.input) if (name, s.Variable(name)) in plan.items}
     if not isinstance(plan, (*WRITES, p.BuildPath, p.Filter, p.RowOrder, *_FINDERS)):
@@ -114,7 +115,7 @@ def _created(plan: p.Plan) -> set[str]:
 
 
 def _without_own_items(write: p.Plan) -> p.Plan:
-    """A write without the items that set properties of what the row has created."""
+    """Remove from a write the items that set properties of entities created by the same row."""
 
     def others(items: tuple[p.UpdateItem, ...], own: Set[str]) -> tuple[p.UpdateItem, ...]:
         subjects = [s.Variable(name) for name in own]
@@ -128,14 +129,17 @@ def _without_own_items(write: p.Plan) -> p.Plan:
 
 
 def _without_own_search(node: p.Plan) -> p.Plan:
-    """A MERGE without its search, if that is for a relationship of a node that the row created."""
+    """Ignore the match of a relationship MERGE if the same row has created one of its end nodes."""
     if isinstance(node, p.Merge) and node.fast == "relationship" and _created(node) & {*node.bound}:
         return replace(node, match=p.Argument())
     return node
 
 
 def _exact_values(values: dict[str, s.Expression]) -> p.Guard:
-    """The guard that values are of types whose equal values cannot be told apart."""
+    """Create a run-time check that the values are integers, strings or booleans.
+
+    Equal values of these types are identical, unlike 1 and 1.0.
+    """
     tests = tuple((key, s.IsTyped(value, _EXACT, False)) for key, value in values.items())
     return p.Guard(s.MapLiteral(tests), tuple((key, s.Literal(True)) for key in values))
 
@@ -177,19 +181,21 @@ def _written_by_items(
         own = isinstance(item.subject, s.Variable) and item.subject.name in created
         if item.action == "merge":
             yield from (_WrittenProperty(item.subject, key, own) for key in _keys(item.value))
-        elif item.action != "add_labels":  # a node that loses a label leaves its constraints
+        elif item.action != "add_labels":
+            # Removing a label counts as writing any key, since it lifts the label's constraints.
             yield _WrittenProperty(
                 item.subject, item.key if item.action == "property" else None, own
             )
 
 
 def _may_replace(written: list[_WrittenProperty]) -> bool:
-    """Whether a property of something new may be written twice."""
+    """Whether a property of a newly created entity may be written twice."""
     own: dict[s.Expression, list[str | None]] = {}
     for each in written:
         if each.own:
             own.setdefault(each.subject, []).append(each.key)
-    others = {each.key for each in written if not each.own}  # their subjects may be new, too
+    # A write through any other variable may also hit a newly created entity.
+    others = {each.key for each in written if not each.own}
     groups = ([*keys, *others] for keys in own.values())
     return any(len(set(keys)) < len(keys) or (None in keys and len(keys) > 1) for keys in groups)
 
@@ -202,7 +208,9 @@ def _replaces(nodes: list[p.Plan]) -> bool:
 
 
 class _Judge:
-    """Decides whether a write in an inner plan is noticed, or undone, by another part of it."""
+    """Detects whether another step of a subquery reads or overwrites what one of its steps
+    writes.
+    """
 
     def __init__(self, inner: p.Plan, plain: frozenset[str]) -> None:
         self.nodes = list(steps(inner))
@@ -231,7 +239,7 @@ class _Judge:
                 return None
             keys = frozenset(name for kind, name in touched if kind == "key" and name is not None)
             found += [self._guard(item, keys) for item in maps]
-        # Of two such writes each could undo what the other has done.
+        # Allow at most one ``SET n += map``, since two could overwrite each other's properties.
         return (*found, *exact) if len(found) < 2 else None
 
     def _deletes_what_it_finds(self) -> bool:
@@ -251,17 +259,19 @@ class _Judge:
         )
 
     def _merged_by(self, node: p.Plan) -> dict[str, s.Expression]:
-        """The properties of a plain MERGE of one node, if it gets them from each outer row."""
+        """Return the properties of a simple node MERGE if the outer row determines them, else
+        {}.
+        """
         if not isinstance(node, p.Merge) or node.fast != "node" or node.named:
             return {}
         given = node.nodes[0].properties
         plain = not node.on_create and not node.on_match and self._is_known(given)
-        # A guard must not evaluate them for a row that never gets there.
+        # A guard evaluates the properties for every outer row, so no earlier step may drop rows.
         each = all(isinstance(step, (p.Argument, p.Create, p.Merge)) for step in steps(node))
         return dict(given.items) if plain and each and isinstance(given, s.MapLiteral) else {}
 
     def _twins(self, write: p.Plan) -> list[p.Plan]:
-        """The other such MERGEs by the same labels and keys."""
+        """Return the other simple node MERGEs that have the same labels and keys as ``write``."""
         keys = self._merges[id(write)].keys()
         if not keys or not isinstance(write, p.Merge):
             return []
@@ -280,7 +290,7 @@ class _Judge:
         return marks
 
     def _is_guarded(self, item: p.UpdateItem) -> bool:
-        """Whether an item's keys can be told from the outer rows before anything runs."""
+        """Whether an item is ``SET n += map``, with a map that the outer row determines."""
         is_map = item.action == "merge" and not isinstance(item.value, s.MapLiteral)
         return is_map and isinstance(item.subject, s.Variable) and self._is_known(item.value)
 
@@ -292,5 +302,5 @@ class _Judge:
         return p.Guard(item.value, tuple((key, same.get(key)) for key in sorted(keys)))
 
     def _is_known(self, value: s.Expression | None) -> bool:
-        """Whether a guard can tell a value from the outer row."""
+        """Whether a value can be computed from the outer row before the subquery runs."""
         return free_variables(value) <= self.plain and not is_random(value)

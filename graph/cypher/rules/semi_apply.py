@@ -8,7 +8,7 @@
       Expand(All) (u)-[anon:WROTE]->(anon)      NodeByLabelScan u:User
     NodeByLabelScan u:User
 
-The filter must be the test alone, or its negation, and lie directly above it.
+The filter must consist of the EXISTS column or its negation, and lie directly above the ``RollUp``.
 """
 
 from __future__ import annotations

@@ -16,8 +16,9 @@ count(DISTINCT b) AS y``::
                                                           Filter u:User
                                                           RelationshipScan (u)-[s:WROTE]->(b)
 
-Each part has the same groups, and asks for one branch, so ``count_matches.py`` sums up the others.
-The steps run once for each part: they must not write, be random, or give their rows an order.
+All parts of the union have the same groups. Each reads only one branch of the pattern, so
+``count_matches.py`` can count the other branches instead of listing them. The input runs once for
+each part, so it must not write, be random, or sort.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ _GAIN_MIN = 4
 
 
 def separate_aggregates(plan: p.Plan) -> p.Plan:
-    """One aggregation for each set of variables that aggregates read, if all of them gain much."""
+    """Split an aggregation by the variables that its aggregates read, if each part gains enough."""
     if not isinstance(plan, p.Aggregation) or plan.input.rows < _ROWS_MIN:
         return plan
     if any(heeds_duplicates(item) and item.function != "count" for item in plan.aggregates):

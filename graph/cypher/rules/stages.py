@@ -1,6 +1,6 @@
 """A plan that is too deep for the interpreter's stack is cut into stages.
 
-With stages of two steps, where real ones have 32:
+This example has two steps per stage. Real stages have 32.
 
 ``UNWIND $x AS a UNWIND a AS b UNWIND b AS c RETURN c``::
 

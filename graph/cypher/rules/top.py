@@ -1,4 +1,4 @@
-"""LIMIT spares the work for rows that it drops.
+"""Limit pushdown: avoids work for the rows that a LIMIT drops.
 
 ORDER BY with LIMIT keeps only the rows that can be in the result (top-k).
 
@@ -21,7 +21,7 @@ those are computed for the rows of the result alone.
     NodeByLabelScan u:User                     Projection u.age AS anon
                                                NodeByLabelScan u:User
 
-The first rows of an order are chosen before subqueries and optional matches extend them.
+A copy of ``Top`` can also select the first rows before subqueries and optional matches run.
 
 ``MATCH (u:User) OPTIONAL MATCH (u)-[r]->(p) RETURN u, count(p) AS n ORDER BY u LIMIT 3``::
 
@@ -34,9 +34,9 @@ The first rows of an order are chosen before subqueries and optional matches ext
                                           Projection u AS anon
                                           NodeByLabelScan u:User
 
-Each row down there must have the sort values already, and must lead to at least one row of its own.
-So no step between drops a row, and each aggregation groups by a key of those rows. A LIMIT without
-an order passes such an aggregation, too.
+Each input row of the copy must already have the sort values, and must produce at least one result
+row of its own. So no step in between may drop a row, and each aggregation must group by a unique
+key of those input rows. A LIMIT without ORDER BY is copied below such an aggregation, too.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def top(plan: p.Plan) -> p.Plan:
 
 
 def limit_early(plan: p.Plan) -> p.Plan:
-    """``Limit`` and ``Top`` below the steps that give one row for each row."""
+    """Push a ``Limit`` or ``Top`` below the steps that only add columns."""
     if not isinstance(plan, (p.Limit, p.Top)) or (isinstance(plan, p.Limit) and plan.exhaust):
         return plan
     passed = [*_descent(plan, _adds_columns)][::-1]
@@ -84,7 +84,7 @@ def limit_early(plan: p.Plan) -> p.Plan:
 def _descent(
     plan: p.Limit | p.Top, may_pass: Callable[[p.Step], bool]
 ) -> Iterator[tuple[p.Step, list[Expression]]]:
-    """The steps that a limit may pass, the highest first, each with the sort values below it."""
+    """Yield the steps that a limit can move below, top-down, with the sort keys on their input."""
     values: list[Expression] = [Variable(name) for name, _ in getattr(plan, "items", ())]
     for step in takewhile(may_pass, reversed(steps_of(plan.input))):
         below = [value_below(step, value) for value in values]
@@ -95,10 +95,10 @@ def _descent(
 
 
 def _limited(plan: p.Limit | p.Top, step: p.Step, values: list[Expression]) -> p.Limit | p.Top:
-    """The same limit below a ``step``, where ``values`` are its sort columns."""
+    """Put the limit on the input of ``step``, where ``values`` are its sort keys."""
     if isinstance(plan, p.Limit):
         return replace(plan, input=step.input)
-    # These names are free: their columns end here, and a sort below has dropped its own.
+    # These names cannot clash: no later step reads them, and any lower sort has dropped its own.
     names = [f"{p.HIDDEN}sort {place}" for place in range(len(values))]
     keyed = extended(step.input, dict(zip(names, values, strict=True)))
     order = tuple((name, down) for name, (_, down) in zip(names, plan.items, strict=True))
@@ -121,7 +121,7 @@ def _computes(step: p.Plan, values: list[Expression]) -> bool:
 
 
 def top_below_joins(plan: p.Plan) -> p.Plan:
-    """A ``Top`` or ``Limit`` with a second one below the lowest join that it may pass."""
+    """Copy a ``Top`` or ``Limit`` below the lowest subquery or optional match that allows it."""
     if not isinstance(plan, (p.Limit, p.Top)) or (count := rows_wanted(plan)) is None:
         return plan
     groupings: list[list[Expression | None]] = []  # the keys of each aggregation that was passed
@@ -147,7 +147,7 @@ def _keeps_groups(step: p.Plan) -> bool:
 
 
 def rows_wanted(plan: p.Limit | p.Top) -> Expression | None:
-    """The number of rows up to the last one that is wanted, if that is a constant."""
+    """Return an expression for SKIP + LIMIT, or None unless both are literals or parameters."""
     limit, skip = plan.limit, plan.skip
     if limit is None or getattr(plan, "presorted", False):
         return None

@@ -1,14 +1,14 @@
 """Statements that commit as they go: ``CALL { ... } IN TRANSACTIONS``.
 
-Such a statement is cut into *pieces*, each planned by itself, which begins with the rows that the
-piece before it has left::
+The statement is cut into *pieces*, which are planned separately. Each piece takes the output rows
+of the previous one as its input::
 
     MATCH (n:Old) CALL (n) { DETACH DELETE n } IN TRANSACTIONS OF 500 ROWS RETURN count(*)
     '-- source -' '------------------------- body -----------------------' '--- rest ----'
 
-A source is read from one state of the graph, as many rows at a time as a batch has. The body is a
-transaction for each batch. The next source, or the rest, sees what was committed. Which columns are
-held between two pieces is decided from the end: only what is asked for later.
+A source reads one snapshot of the graph, one batch of rows at a time. The body runs in a
+transaction for each batch. The next source, or the rest, sees what was committed. Only the columns
+that a later piece reads are kept between pieces.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ __all__ = ["PlannedPiece", "StatementPiece", "cut", "plan_pieces"]
 
 @dataclass(frozen=True, slots=True)
 class StatementPiece:
-    """Clauses between batches, or (``batches`` is set) the subquery that runs in them."""
+    """One CALL IN TRANSACTIONS (if ``batches`` is set), or the clauses before or after one."""
 
     clauses: tuple[Clause, ...]
     batches: InTransactions | None = None
@@ -51,7 +51,7 @@ class PlannedPiece:
 
 
 def cut(query: BoundQuery) -> tuple[StatementPiece, ...]:
-    """Cut a query into alternating sources and bodies, and a rest. Only bodies are never empty."""
+    """Cut a query at each CALL IN TRANSACTIONS. The pieces around those calls may be empty."""
     pieces: list[StatementPiece] = []
     clauses: list[Clause] = []
     for clause in query.clauses:
@@ -73,7 +73,8 @@ def plan_pieces(
     fields: tuple[str, ...] = ()
     for number, piece in enumerate(pieces, 1):
         context, before = context_of(query, statistics, procedures), scope
-        context.has_deleted = bool(scope)  # other transactions run between two pieces
+        # Between two pieces, other transactions may delete the entities in the input rows.
+        context.has_deleted = bool(scope)
         plan, fields, scope = context.plan_clauses(
             piece.clauses, before, {}, mentioned(pieces[number:])
         )

@@ -1,9 +1,10 @@
-"""A pattern that begins with a scan can as well begin at another of its variables.
+"""Reorders a pattern that starts with a scan, so that it starts at another variable.
 
 ``MATCH (u:User)-[:WROTE]->(p:Post) RETURN p ORDER BY p.at LIMIT 10`` is planned from the users,
-because they are fewer. To take its order from an index, it must begin with the posts. The rows are
-the same either way. A pattern is only turned if nothing but labels narrows its other variables, and
-if a good part of the new beginning is expected to match, so that the first rows are found soon.
+because they are fewer. To take its order from an index, it must start with the posts. The rows are
+the same either way. A pattern is reordered only if its other variables have no filters but labels.
+Also, a good share of the newly scanned entities must be expected to match, so that the first rows
+are found soon.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = ["as_expansion", "beginning_at", "node_scan", "turned"]
 
-# The least number of expected matches for each node or relationship of the new beginning.
+# The minimum estimated number of matches per scanned entity, for a pattern to be reordered.
 _MATCHES_MIN = 0.125
 _HOPS_MAX = 3
 
@@ -37,9 +38,9 @@ _Link = TypeVar("_Link", bound=_Expansion | p.Link)
 def beginning_at(
     plan: p.Plan, variable: str, above: Sequence[Expression], statistics: Statistics
 ) -> p.Plan | None:
-    """A plan for the same rows that begins with a scan for ``variable``, if ``plan`` binds it last.
+    """Reorder a pattern to start with a scan of ``variable``, which its last expansion binds.
 
-    ``above``: predicates that the rows must pass later.
+    ``above`` are the predicates of later filters. Return None if the pattern does not qualify.
     """
     if type(plan) not in (p.Expand, p.RelationshipScan, p.VariableExpand) or statistics.dangling:
         return None
@@ -70,7 +71,8 @@ def beginning_at(
     else:
         return None
     if p.VariableExpand in map(type, edges) and [getattr(scan, "label", None)] != labels[:1]:
-        return None  # from nodes of another kind, most paths may never reach the old beginning
+        # Starting from another label, most paths might never reach the original start nodes.
+        return None
     is_soon = plan.rows >= _MATCHES_MIN * size
     return _followed(replace(first, rows=size), own, edges, filters) if is_soon else None
 
@@ -83,13 +85,13 @@ def _may_turn(e: p.Expand | p.VariableExpand) -> bool:
 
 
 def as_expansion(scan: p.RelationshipScan) -> p.Expand:
-    """The step that finds the same relationships from the nodes in its argument."""
+    """Convert a relationship scan into an expansion from already bound source nodes."""
     parts = scan.source, scan.variable, scan.target
     return p.Expand(p.Argument(), *parts, scan.types, scan.direction, rows=scan.rows)
 
 
 def turned(link: _Link) -> _Link:
-    """An expansion or a link from its other end."""
+    """Reverse an expansion or link: swap its source and target, and flip its direction."""
     changes: dict[str, object] = {"source": link.target, "target": link.source}
     if isinstance(link, p.VariableExpand):
         changes["reverse"] = not link.reverse
@@ -99,7 +101,7 @@ def turned(link: _Link) -> _Link:
 def _followed(
     plan: p.Plan, names: Names, edges: list[_Expansion], filters: list[p.Filter]
 ) -> p.Plan:
-    """``plan`` with the other edges of the pattern, which is a tree, and with its predicates."""
+    """Add a tree-shaped pattern's remaining ``edges`` and its ``filters`` on top of ``plan``."""
     differing = [{edge.relationship, other} for edge in edges for other in edge.distinct_from]
     while True:
         names -= bound_by(plan)

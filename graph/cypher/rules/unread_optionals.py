@@ -20,7 +20,7 @@ __all__ = ["unread_optionals"]
 
 
 def unread_optionals(plan: p.Plan, readers: Sequence[p.Plan] = ()) -> p.Plan:
-    """The plan without those optional matches. ``readers`` are the steps above it."""
+    """Remove each OPTIONAL MATCH that has no effect. ``readers`` are the steps above ``plan``."""
     if isinstance(plan, p.Optional) and not plan.nulls:
         _, consumer = until_consumer([plan, *readers])
         if consumer is not None and ignores_duplicates(consumer):

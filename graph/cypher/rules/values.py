@@ -25,7 +25,7 @@ __all__ = ["by_value"]
 
 
 def by_value(plan: Plan) -> Plan:
-    """``Filter(n.key = $value)`` over a scan of ``n``, through other filters, gives it the hint."""
+    """Pass the equality of a ``Filter(n.key = $value)`` as a hint to the scan of ``n`` below."""
     for sides in equal_sides(plan.predicate) if isinstance(plan, Filter) else ():
         scan, filters = below_run(plan, Filter)
         if not isinstance(scan, (AllNodesScan, NodeLabelScan)) or scan.equal:

@@ -1,8 +1,9 @@
-"""Aggregates over rows that stand for many, for ``count_matches.py``.
+"""Rewrites aggregates for rows that each stand for several matches (``count_matches.py``).
 
-A weight makes ``count(*)`` a sum of weights, and is a second argument of ``sum`` and ``avg``. An
-aggregate of the value of one node or relationship can also be left to the ``CountMatches`` below
-as a *measure*. That gives it for each of its rows, and the aggregation only combines these.
+A row's *weight* is its number of matches. ``count(*)`` becomes the sum of the weights, and ``sum``
+and ``avg`` take the weight as a second argument. An aggregate that reads one node or relationship
+can also be pushed into the ``CountMatches`` below, where it is called a *measure*. That step
+computes a partial result for each of its rows, and the aggregation combines them.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ def has_path_weight(item: p.AggregateItem) -> bool:
 
 
 def _measured(item: p.AggregateItem) -> p.AggregateItem:
-    """The aggregate that a measure would compute. A sum can apply its path weight afterwards."""
+    """Return the aggregate to push into ``CountMatches``. A sum's path weight is applied later."""
     if item.function == "sum" and has_path_weight(item):
         return replace(item, arguments=item.arguments[:1])
     return item
@@ -47,9 +48,10 @@ def _with_weight(item: p.AggregateItem, weight: Expression) -> p.AggregateItem:
 
 
 def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool) -> frozenset[str]:
-    """The variables of a pattern that are read by nothing but aggregates which could be measures.
+    """Return the pattern variables that are read only by aggregates ``CountMatches`` can compute.
 
-    Unless the pattern ``is_tree``, with one term, only sums and counts of relationships can be.
+    ``is_tree`` says that the pattern has no cycle and one term (``plan/terms.py``). Otherwise, only
+    sums and counts over relationships qualify.
     """
     found, others = set[str](), free_variables(tuple(key for _, key in plan.keys))
     for item in plan.aggregates:
@@ -67,7 +69,7 @@ def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool)
 
 
 def _subject(names: frozenset[str], pattern: p.CountedPattern) -> str | None:
-    """The one node that a value reads, or the relationship that it reads with at most its ends."""
+    """Return the single node in ``names``, or the relationship if the other names are its ends."""
     for link in pattern.links:
         if link.role == "each" and names - {link.source, link.target} == {link.relationship}:
             return link.relationship
@@ -75,7 +77,10 @@ def _subject(names: frozenset[str], pattern: p.CountedPattern) -> str | None:
 
 
 def with_weights(plan: p.Aggregation, rows: p.Plan, weight: str | None) -> p.Aggregation:
-    """The aggregation over ``rows``. It measures the variables of their pattern that they lack."""
+    """Put an aggregation on weighted ``rows``.
+
+    An aggregate that reads a pattern variable which ``rows`` lacks is pushed into ``CountMatches``.
+    """
     items = [i if weight is None else _with_weight(i, Variable(weight)) for i in plan.aggregates]
     if isinstance(rows, p.CountMatches):
         pattern, partials = rows.pattern, list[p.AggregateItem]()

@@ -26,7 +26,10 @@ __all__ = ["with_end_step", "with_length_column"]
 def with_end_step(
     step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
 ) -> list[p.Plan] | None:
-    """The two steps and their readers, if the first projection leaves nothing else of the path."""
+    """Split off a path's first or last hop, if the later steps need only that and the length.
+
+    Return the two expansions followed by the rewritten ``readers``, or None.
+    """
     is_plain = (step.maximum, step.longest, step.mode, step.test, step.cost_limit) == (None,) * 5
     ends = [at for at, e in enumerate(readers) if isinstance(e, (Exit, p.Aggregation, p.Project))]
     if not is_plain or not step.minimum or step.direction is s.Direction.BOTH or not ends:
@@ -48,7 +51,7 @@ def with_end_step(
 def with_length_column(
     step: p.VariableExpand, readers: list[p.Plan], fresh: Callable[[str], str]
 ) -> tuple[p.VariableExpand, list[p.Plan]]:
-    """The expansion and its readers, with a column for the length if that is all they read."""
+    """Make an expansion output each path's length, if later steps read nothing else of the path."""
     ends = [at for at, each in enumerate(readers) if isinstance(each, (Exit, p.Project))]
     if not ends or not isinstance(last := readers[ends[0]], p.Project):
         return step, readers
@@ -75,7 +78,7 @@ def _spellings(
     *,
     is_first: bool,
 ) -> dict[s.Expression, s.Expression]:
-    """The expressions for the relationship at one end of the path, and for its inner node."""
+    """Map expressions like ``last(r)`` and ``nodes(p)[-2]`` to ``link`` and ``middle``."""
     builders = [each for each in readers if isinstance(each, p.BuildPath)]
     paths = [s.Variable(e.variable) for e in builders if e.relationships == (step.relationship,)]
     lists = [s.Variable(str(step.relationship)), *[call("relationships", each) for each in paths]]
@@ -86,7 +89,7 @@ def _spellings(
 
 
 def _split(step: p.VariableExpand, link: str, middle: str, *, is_near: bool) -> list[p.Plan]:
-    """The expansion with a single step at its source, or else at its target."""
+    """Split one hop off an expansion: at its source if ``is_near``, and else at its target."""
     others, shorter = step.distinct_from, replace(step, minimum=step.minimum - 1, end_test=None)
     single = p.Expand(step.input, step.source, link, middle, step.types, step.direction)
     if is_near:

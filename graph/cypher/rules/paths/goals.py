@@ -28,7 +28,7 @@ _STEP = s.Variable(p.STEP)
 def with_goal(
     step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
 ) -> p.VariableExpand:
-    """The expansion with what its readers require of the target, and of a cost."""
+    """Copy later conditions on the target, the length or a cost into an expansion, for pruning."""
     own = [*takewhile(_is_plain, readers)]
     tests = [
         test for test in _conditions(own, {step.target}) if free_variables(test) == {step.target}
@@ -40,7 +40,7 @@ def with_goal(
             p.Aggregation(below, keys, (p.AggregateItem(name, "min", (value,)),)) as least,
             *rest,
         ]:
-            # If the least value of a group must pass a bound, no path beyond it matters.
+            # If a filter puts an upper bound on a group's minimum, paths above it cannot matter.
             if not is_random_step(least):
                 own += [p.Project(below, (*keys, (name, value))), *takewhile(_is_filter, rest)]
     if not any(_upper_bounds(_conditions(own, set()))):
@@ -58,7 +58,7 @@ def with_goal(
 
 
 def with_bounds(step: p.ShortestPath, readers: Sequence[p.Plan]) -> p.ShortestPath:
-    """The search with the bound that its readers put on the weight, or else on the length."""
+    """Copy a later filter's upper bound on the weight (or unweighted length) into a search."""
     names = {name for name in (step.path, step.relationship, step.total) if name}
     lengths = [call("length", s.Variable(str(step.path)))]
     lengths.append(call("size", s.Variable(str(step.relationship))))
@@ -95,7 +95,7 @@ def _conditions(readers: Sequence[p.Plan], names: set[str]) -> Iterator[s.Expres
 def _upper_bounds(
     tests: Iterator[s.Expression],
 ) -> Iterator[tuple[s.Expression, bool, s.Expression]]:
-    """The values that have a constant upper bound, whether they may equal it, and the bound."""
+    """Yield (value, is inclusive, bound) for each predicate that sets a constant upper bound."""
     for test in tests:
         for value, operator, bound in readings(test):
             if operator in ("<", "<=", "=") and isinstance(bound, (s.Literal, s.Parameter)):

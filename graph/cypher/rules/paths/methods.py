@@ -1,4 +1,4 @@
-"""Paths are listed only if the statement needs them. This rule chooses the method for the others.
+"""Chooses an algorithm for each variable-length expansion, to avoid listing all of its paths.
 
 ``needs.py`` derives what is needed, and ``DESIGN.md`` has the table of the methods.
 
@@ -17,8 +17,8 @@
     NodeByLabelScan a:User                        Filter b:Post
                                                 NodeByLabelScan a:User
 
-The expansions of a statement take their turns from the lowest to the highest. Each may rewrite its
-readers, also those outside of its own inner plan.
+The expansions are processed bottom-up. The choice for one may rewrite its *readers*, the steps
+above it, even those outside of its subquery.
 """
 
 from __future__ import annotations
@@ -66,10 +66,10 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["path_methods"]
 
-# Fewer rows than this search one by one, because each of those searches may end early.
+# With fewer input rows than this, each row gets its own search, which may then end early.
 _MANY_ROWS = 16
 
-# A plan, and the readers of its rows.
+# A plan, and the steps above it (its *readers*), the lowest first.
 _Rewritten = tuple[p.Plan, list[p.Plan]]
 
 
@@ -90,7 +90,9 @@ class _MethodChooser:
         return f"{prefix}_of_path{next(self._numbers)}"
 
     def visit(self, plan: p.Plan, outer: list[p.Plan]) -> _Rewritten:
-        """Rewrite a plan, and its ``outer`` readers, of which the first is its ``Exit``."""
+        """Rewrite a plan and the steps above it. In a subquery, ``outer`` begins with an
+        ``Exit``.
+        """
         first, *readers = chain_of(plan) + outer
         plan, readers = self._visit_inner(first, readers)
         while readers and not isinstance(readers[0], Exit):
@@ -145,7 +147,9 @@ class _MethodChooser:
     def _reduced(
         self, step: p.VariableExpand, readers: list[p.Plan], *, is_many: bool
     ) -> _Rewritten | None:
-        """A search or a summary, if the readers do not need the paths themselves."""
+        """Use a reachability search or a ``PathSummary``, if later steps need no individual
+        path.
+        """
         passed, consumer = until_consumer(readers) if step.is_short else until_reduced(readers)
         if consumer is None:
             return None
@@ -165,7 +169,7 @@ class _MethodChooser:
         return None if search is None else (search, _rejoined(needs.readers, rest))
 
     def _copies(self, summary: p.PathSummary, top: p.Top) -> p.Unwind:
-        """Repeat each row for each of its paths, but no more often than the limit can show."""
+        """Repeat each summary row once per path that it stands for, up to SKIP + LIMIT times."""
         paths, wanted = s.Variable(str(summary.count)), rows_wanted(top)
         assert wanted is not None
         fits = s.Comparison((s.Literal(0), paths, wanted), ("<", "<"))
@@ -173,7 +177,7 @@ class _MethodChooser:
         return p.Unwind(summary, copies, self._fresh(f"{p.HIDDEN}copy"), rows=summary.rows)
 
     def _with_tests(self, method: p.Plan) -> p.Plan:
-        """Choose the methods within the plans by which a method tests its paths."""
+        """Apply this rule inside the filter plans (``ends``, ``accepts``) of a ``PathMethod``."""
         if not isinstance(method, p.PathMethod):
             return method
 
@@ -185,7 +189,10 @@ class _MethodChooser:
 
 
 def _rejoined(rewritten: list[p.Plan], rest: list[p.Plan]) -> list[p.Plan]:
-    """The rewritten readers up to the consumer, and the ``rest``, which begins with the old one."""
+    """Join the ``rewritten`` steps with the ``rest`` of the steps above an expansion.
+
+    The lists overlap in the consumer (``readers.py``), which ends one and begins the other.
+    """
     match rest[0]:
         case Exit(p.RollUp(mode="count") as owner):
             return [*rewritten, Exit(replace(owner, value=owner.name)), *rest[1:]]
@@ -195,7 +202,7 @@ def _rejoined(rewritten: list[p.Plan], rest: list[p.Plan]) -> list[p.Plan]:
 
 
 def _suits_sort(needs: PathNeeds, top: p.Top) -> bool:
-    """Whether a sort can do with a summary, which knows nothing of its limit."""
+    """Whether a ``PathSummary`` suits an ORDER BY with LIMIT, although it cannot use the limit."""
     sums = [m for m in needs.measures if m.fold != p.PATH_LENGTH and m.fold.operator in ("+", "*")]
-    # Null comes first in a descending order, but the greatest value ignores it.
+    # Descending order is excluded, because it puts null first, whereas ``max`` ignores null.
     return all(each.wanted is not p.Wanted.EACH and not top.items[0][1] for each in sums)

@@ -1,6 +1,6 @@
-"""Sorts by length that need only the shortest paths, beyond those of ``ranking.py``.
+"""Further cases in which a sort by length needs only the shortest paths (see ``ranking.py``).
 
-As there, the readers stay as they are, and the expansion leaves out paths that cannot come first.
+The steps above the expansion stay unchanged. The expansion omits the paths that cannot sort first.
 """
 
 from __future__ import annotations
@@ -26,15 +26,16 @@ from rayft.graph.cypher.syntax.variables import free_variables
 __all__ = ["nearest_meetings", "shortest_of_groups", "with_presorted_top"]
 
 _FILTERS = (p.Filter, p.SemiApply)
-# Each source searches alone, which costs as much as listing hundreds of paths for all at once.
+# The maximum number of source nodes for which to search. Each source needs its own search, which
+# costs as much as listing hundreds of paths in a batch.
 _SOURCES_MAX = 8
 
 
 class _PathColumns:
-    """Follows the columns that depend on some lists of relationships through projections.
+    """Tracks, through projections, the columns that depend on the given lists of relationships.
 
-    ``_parts`` has the lists that make up each path or list, and ``_lengths`` those whose sizes a
-    column adds up.
+    ``_parts`` maps each path or list column to the relationship lists that it consists of.
+    ``_lengths`` maps each length column to the lists whose sizes it adds up.
     """
 
     def __init__(self, *lists: str) -> None:
@@ -43,7 +44,7 @@ class _PathColumns:
         self._lengths: dict[str, tuple[str, ...]] = {}
 
     def follow(self, step: p.Plan) -> bool:
-        """Take in a reader. Returns False unless it keeps or drops all paths to a node alike."""
+        """Track the next step. Return whether it keeps or drops all paths to a node together."""
         if not isinstance(step, (p.BuildPath, p.Extend, p.Project, *_FILTERS)):
             return False
         if is_random_step(step) or asserts(own_parts(step)):
@@ -65,7 +66,7 @@ class _PathColumns:
         return self._parts.get(value.name, ()) if isinstance(value, s.Variable) else ()
 
     def length_of(self, value: s.Expression) -> tuple[str, ...]:
-        """The lists whose total size an expression is, or none."""
+        """If an expression is a sum of sizes of relationship lists, return those lists, else ()."""
         match value:
             case s.Variable(name):
                 return self._lengths.get(name, ())
@@ -90,7 +91,10 @@ class _PathColumns:
 def nearest_meetings(
     step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
 ) -> p.BestPaths | None:
-    """The first expansion of ``p = (a)-[*]->(x)<-[*]-(b)``, for ``ORDER BY length(p) LIMIT``."""
+    """Plan ``p = (a)-[*]->(x)<-[*]-(b)`` with ``ORDER BY length(p) LIMIT`` as ``BestPaths``.
+
+    The result replaces ``step``, the first of the two expansions.
+    """
     passed, top = until_consumer(readers)
     other = next((each for each in passed if isinstance(each, p.VariableExpand)), None)
     if other is None or (partner := partner_of(step, other)) is None:
@@ -129,7 +133,7 @@ def nearest_meetings(
 
 
 def shortest_of_groups(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.ShortestPath | None:
-    """One path to each target, for ``ORDER BY length(p) WITH x, head(collect(p))``."""
+    """Use a shortest-path search for ``ORDER BY length(p) WITH x, head(collect(p))``."""
     if step.mode is not None or step.minimum > 1:
         return None
     is_many = step.input.rows * outer_rows(readers) > _SOURCES_MAX or follows_paths(step)
@@ -164,7 +168,7 @@ def _takes_heads(groups: p.Aggregation, following: p.Plan, columns: _PathColumns
 
 
 def with_presorted_top(step: p.ShortestPath, readers: list[p.Plan]) -> list[p.Plan]:
-    """The readers of a search from one node, with a sort that stops after the nearest ends."""
+    """Mark a ``Top`` by distance as presorted: a search from one node finds near nodes first."""
     passed, top = until_consumer(readers)
     if not isinstance(top, p.Top) or top.items[0][1] or Exit in map(type, readers):
         return readers

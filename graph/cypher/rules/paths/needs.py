@@ -1,11 +1,12 @@
 """Derives what a statement needs of the paths of an expansion.
 
-The derivation goes from the consumer down to the expansion, and notes what is ``Wanted`` of each
-column. ``min(x)`` wants the least ``x``. That passes through a function that keeps the order, and a
-total passes through a linear one. Any other expression wants each value of its variables.
+The analysis walks from the aggregation or DISTINCT down to the expansion, and records what is
+``Wanted`` of each column. For example, ``min(x)`` needs only the least ``x``. The need for a
+minimum or maximum propagates through a monotonic function, and the need for a sum through a linear
+one. Any other expression needs every value of its variables.
 
-``WHERE cost <= $most`` wants the least cost, since the cheapest path passes if any does. That holds
-only if the statement wants nothing else of the paths that pass.
+``WHERE cost <= $most`` needs only the least cost, since the cheapest path passes if any does. That
+holds only if the statement needs nothing else of the paths that pass.
 """
 
 from __future__ import annotations
@@ -41,13 +42,14 @@ _OPPOSITE = {Wanted.LEAST: Wanted.GREATEST, Wanted.GREATEST: Wanted.LEAST}
 _SUMS = (Wanted.TOTAL, Wanted.MEAN)
 _WEIGHTED = ("avg", "count", "path_count", "sum")
 _ROUNDING = ("ceil", "floor", "round", "tointeger")
-# For each column: what is wanted of it, and by which aggregate. None stands for any other step.
+# Maps each column to what is needed of it (such as its minimum), and the name of the aggregate that
+# needs that. The name is None for a step other than an aggregate.
 _Requests = dict[str, set[tuple[Wanted, str | None]]]
 
 
 @dataclass(frozen=True, slots=True)
 class PathNeeds:
-    """The fields of a ``PathSummary``, and the ``readers`` in the form that takes its rows."""
+    """The fields for a ``PathSummary``, and the later steps (``readers``) rewritten to use it."""
 
     kept: Names
     measures: tuple[p.PathMeasure, ...]
@@ -58,14 +60,14 @@ class PathNeeds:
 
     @property
     def is_reachability(self) -> bool:
-        """Whether the distinct ends are enough, at most with their distances."""
+        """Whether the statement needs only the distinct end nodes, and perhaps their distances."""
         wanted = {(measure.fold, measure.wanted) for measure in self.measures}
         is_more = self.count or self.step_lists or self.continued
         return not is_more and wanted <= {(p.PATH_LENGTH, Wanted.LEAST)}
 
 
 def needs_of(uses: PathUses) -> PathNeeds | None:
-    """The needs of the readers, the last of which is the consumer; None if they need paths."""
+    """Derive what the later steps need of the paths. Return None if they need each whole path."""
     consumer = uses.bare[-1]
     if uses.reads_path or not isinstance(consumer, (p.Aggregation, p.Distinct)):
         return None
@@ -107,7 +109,7 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
 
 
 def _steps_suffice(uses: PathUses, *, counts: bool) -> bool:
-    """Whether no reader can tell which unwound elements, and which target, belong to one path."""
+    """Whether an UNWIND over paths can get single hops, without knowing which path has which."""
     step, lists = uses.expansion, [*map(s.Variable, uses.step_lists)]
     unwinds = [each for each in uses.bare if isinstance(each, p.Unwind) and each.source in lists]
     *earlier, consumer = uses.bare
@@ -129,7 +131,7 @@ def _steps_suffice(uses: PathUses, *, counts: bool) -> bool:
 
 
 def _requests(readers: Sequence[p.Plan], measured: Names) -> _Requests:
-    """What the readers want of the columns of their input. ``measured`` are those with folds."""
+    """Find what the steps need of each input column. ``measured`` columns hold a ``PathFold``."""
     for step in readers:
         if isinstance(step, (p.Extend, p.Project)):
             measured |= {name for name, value in step.items if free_variables(value) & measured}
@@ -142,7 +144,8 @@ def _requests(readers: Sequence[p.Plan], measured: Names) -> _Requests:
             passed = requests.keys() - bound_by(step)
             for value, wanted, by in _asked_by(step, requests):
                 for name, of_column in wanted_of(value, wanted, measured):
-                    # Once a recheck has work to do, no method merges rows any more.
+                    # Ignore the other columns that a recheck reads. It runs only after a deferred
+                    # error, and from then on no path method merges rows.
                     if name in measured or not is_recheck(step):
                         below[name].add((of_column, by))
         for name in passed:
@@ -152,7 +155,7 @@ def _requests(readers: Sequence[p.Plan], measured: Names) -> _Requests:
 
 
 def _asked_by(step: p.Plan, above: _Requests) -> Iterator[tuple[s.Expression, Wanted, str | None]]:
-    """The expressions that a step evaluates, with what is wanted of each, and by whom."""
+    """Yield each expression of a step, what is needed of it, and which aggregate needs that."""
     if isinstance(step, p.Aggregation):
         yield from ((value, Wanted.EACH, None) for _, value in step.keys)
         for item in step.aggregates:
@@ -164,17 +167,19 @@ def _asked_by(step: p.Plan, above: _Requests) -> Iterator[tuple[s.Expression, Wa
         for name, value in step.items:
             if name in above:
                 yield from ((value, wanted, by) for wanted, by in above[name])
-            elif not isinstance(value, s.Variable):  # it may fail for some value
+            elif not isinstance(value, s.Variable):
+                # An unused expression still needs every value, since one may raise an error.
                 yield value, Wanted.EACH, None
     elif isinstance(step, p.Filter):
-        yield step.predicate, Wanted.GREATEST, None  # true is greater than false
+        # A filter asks whether any path passes, which is the maximum, since true > false.
+        yield step.predicate, Wanted.GREATEST, None
     else:
         own = read_for(step, above.keys() & bound_by(step))
         yield from ((s.Variable(name), Wanted.EACH, None) for name in own)
 
 
 def wanted_of(value: s.Expression, wanted: Wanted, measured: Names) -> list[tuple[str, Wanted]]:
-    """What is wanted of the variables of an expression, given what is wanted of its value."""
+    """Propagate a need from an expression to its variables: ``min(-x)`` needs ``max(x)``."""
     if isinstance(value, s.Variable):
         return [(value.name, wanted)]
     operands: tuple[s.Expression, ...] = ()
@@ -195,7 +200,7 @@ def wanted_of(value: s.Expression, wanted: Wanted, measured: Names) -> list[tupl
 
 
 def _of_operand(value: s.Expression, at: int, wanted: Wanted) -> Wanted:
-    """What is wanted of the one operand of an expression that depends on the path."""
+    """Propagate a need from an expression to its operand ``at``, the only path-dependent one."""
     same = wanted if wanted in _OPPOSITE else Wanted.EACH
     opposite = _OPPOSITE.get(wanted, Wanted.EACH)
     match value:
@@ -221,7 +226,7 @@ def _of_operand(value: s.Expression, at: int, wanted: Wanted) -> Wanted:
 
 
 def _is_number(value: s.Expression) -> bool:
-    """Whether a value is surely no string, to which ``+`` would append digits."""
+    """Whether a value is certainly a number, so that ``+`` adds rather than concatenates."""
     match value:
         case s.Literal(constant):
             return type(constant) in (int, float)
@@ -250,7 +255,10 @@ def _settled(
 
 
 def _weighted(item: p.AggregateItem, count: str, is_summed: bool) -> p.AggregateItem:
-    """An aggregate over rows that stand for ``count`` paths. ``is_summed``: it reads a total."""
+    """Weight an aggregate by the column ``count``, the number of paths that a row stands for.
+
+    ``is_summed`` says that the aggregate's argument is already a sum over those paths.
+    """
     if not heeds_duplicates(item) or (is_summed and item.function == "sum"):
         return item
     weight = call("@path_count", s.Variable(count))

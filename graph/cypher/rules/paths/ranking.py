@@ -1,8 +1,8 @@
 """ORDER BY a length or a cost with a LIMIT needs only the best paths, and so does a lone ``min``.
 
-The readers stay as they are, so they still compute the costs and sort by them. The expansion only
-leaves out the paths that cannot be among the first rows. To know when it has enough, it runs a copy
-of the readers that may drop a row.
+The later steps stay unchanged, so they still compute the costs and sort by them. The expansion only
+omits the paths that cannot be among the first rows. To know when it has enough paths, it tests them
+with a copy of the later steps that may drop rows.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def ranked(
     *,
     runs_once: bool,
 ) -> p.Plan | None:
-    """A step that gives the best paths in place of an expansion, if its readers need no others."""
+    """Replace an expansion by a search for the best paths, if later steps need only those."""
     passed, top = until_consumer(_without_regrouping(step, readers) if runs_once else readers)
     match top:
         case p.Aggregation(_, (), (p.AggregateItem(name, "max" | "min" as function, (value,)),)):
@@ -50,7 +50,8 @@ def ranked(
     if any(isinstance(each, (Exit, p.Recall)) for each in tests):
         return None
     if any(isinstance(each, (p.Repeat, p.VariableExpand)) for each in tests):
-        return None  # the best paths may be far from any that another expansion can go on from
+        # A later expansion may reject all of the best paths, and match only far worse ones.
+        return None
     if any(is_random_step(each) or asserts(own_parts(each)) for each in passed):
         return None
     uses = PathUses(step, passed, fresh)
@@ -82,11 +83,15 @@ def ranked(
 
 
 def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
-    """The fold by which the rows are sorted first, and whether it descends."""
+    """Return the path value (such as a cost) that is the first sort key, and whether it
+    descends.
+    """
     name, descending = top.items[0]
     key = uses.values.get(s.Variable(name))
     if key is None or (len(top.items) > 1 and not isinstance(key, s.Variable)):
-        return None  # a function of the fold may have further ties
+        # The key must be traceable. With more sort keys, it must be the path value itself, because
+        # a function of that value could create additional ties.
+        return None
     best = p.Wanted.GREATEST if descending else p.Wanted.LEAST
     match wanted_of(key, best, frozenset(uses.folds)):
         case [(column, wanted)] if wanted is not p.Wanted.EACH:
@@ -96,7 +101,7 @@ def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
 
 
 def _second_sum(uses: PathUses, top: p.Top) -> p.PathFold | None:
-    """The fold of the second sort key, if that is an ascending sum."""
+    """Return the second sort key as a ``PathFold``, if it is an ascending sum along the path."""
     if len(top.items) < 2 or top.items[1][1]:
         return None
     key = uses.values.get(s.Variable(top.items[1][0]))
@@ -105,7 +110,7 @@ def _second_sum(uses: PathUses, top: p.Top) -> p.PathFold | None:
 
 
 def shortest(step: p.VariableExpand) -> p.ShortestPath:
-    """The search of ``SHORTEST 1`` for each target."""
+    """Convert an expansion into a search for one shortest path to each target (``SHORTEST 1``)."""
     bound = (step.into, True) if step.reverse else (True, step.into)
     step = turned(step) if step.reverse else step
     return p.ShortestPath(

@@ -53,10 +53,12 @@ def ignores_order(plan: p.Plan) -> bool:
 
 
 def until_consumer(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | None]:
-    """The readers before the consumer, and the consumer. It is None if it needs all rows.
+    """Return the leading row-wise steps, and the *consumer*: the first step that is not row-wise.
 
-    Rows pass out of an OPTIONAL MATCH or a subquery. Any other exit is the consumer, and is
-    returned as the ``Distinct`` or ``Aggregation`` that has the same needs.
+    The consumer is None if every row is needed.
+
+    The walk continues out of an OPTIONAL MATCH or a CALL subquery. The end of any other inner plan
+    is the consumer, and is returned as an equivalent ``Distinct`` or ``Aggregation``.
     """
     for at, step in enumerate(readers):
         if not isinstance(step, Exit):
@@ -68,10 +70,10 @@ def until_consumer(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | No
 
 
 def until_reduced(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | None]:
-    """Like ``until_consumer``, with an aggregation that has the same needs in place of a ``Top``.
+    """Like ``until_consumer``, but return a ``Top`` as an aggregation that needs the same input.
 
-    Of rows that differ only in the first sort key, LIMIT 1 needs the best. Any other limit needs to
-    know how often each row comes.
+    LIMIT 1 needs only the minimum or maximum of the first sort key among otherwise equal rows. Any
+    other limit needs the number of duplicates of each row.
     """
     passed, top = until_consumer(readers)
     if not isinstance(top, p.Top) or (wanted := rows_wanted(top)) is None:
@@ -92,7 +94,7 @@ def until_reduced(readers: Sequence[p.Plan]) -> tuple[list[p.Plan], p.Plan | Non
 
 
 def counting_paths_once(step: p.VariableExpand, readers: list[p.Plan]) -> list[p.Plan]:
-    """The readers with ``count(p)`` for ``count(DISTINCT p)``, if none repeats a row.
+    """Replace ``count(DISTINCT p)`` by ``count(p)``, if no step in between duplicates rows.
 
     The expansion must have a single input row.
     """
@@ -129,7 +131,7 @@ def _as_consumer(owner: p.Plan, outer: Sequence[p.Plan]) -> p.Plan | None:
 
 
 def needed_below(readers: Sequence[p.Plan], needed: Names = frozenset()) -> Names:
-    """The columns that some readers need in order to give ``needed``."""
+    """Return the input columns that the steps ``readers`` require to output ``needed``."""
     for step in reversed(readers):
         needed = needed & bound_by(step.owner) if isinstance(step, Exit) else read_for(step, needed)
     return needed

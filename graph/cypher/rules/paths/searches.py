@@ -24,7 +24,8 @@ from rayft.graph.cypher.rules.paths.shapes import cycle_test, follows_paths, is_
 
 __all__ = ["first_match", "needs_only_ends", "searched", "searches_each_row"]
 
-# The search for trails that reach the lower bound recurses once for each of its relationships.
+# The greatest lower bound, as in ``*16..``, for which a search is used. The search recurses once
+# for each hop of that bound.
 _MINIMUM_MAX = 16
 
 
@@ -47,7 +48,9 @@ def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) ->
 
 
 def first_match(step: p.VariableExpand, readers: list[p.Plan]) -> p.Plan | None:
-    """A search below LIMIT 1, which cannot tell how many paths lead to an end."""
+    """Use a reachability search below LIMIT 1, where the number of paths to a node is
+    irrelevant.
+    """
     _, limit = until_consumer(readers)
     if not isinstance(limit, p.Limit) or limit.limit != s.Literal(1) or limit.skip is not None:
         return None
@@ -72,17 +75,18 @@ def _search_pays(step: p.VariableExpand) -> bool:
 
 
 def searches_each_row(search: p.Plan) -> bool:
-    """Whether a summary could serve many rows at once, for which this search runs one by one."""
+    """Whether a search runs once per row, where a ``PathSummary`` could serve all rows at once."""
     if not isinstance(search, p.VariableExpand) or search.pooled:
         return False
     return search.minimum <= 1 and search.ends_like_walks
 
 
 def needs_only_ends(step: p.Repeat, readers: list[p.Plan]) -> bool:
-    """Whether a repetition of up to two relationships need go on only once from each node.
+    """Whether a quantified path of one or two relationships can expand each node only once.
 
-    If those have a direction and different types, each belongs to the node at which the repetition
-    begins or ends. So a walk that repeats none of these nodes is a trail.
+    If the relationships are directed and have different types, each can be used only at the node
+    where its repetition begins or ends. So a walk that repeats none of those nodes repeats no
+    relationship.
     """
     passed, consumer = until_reduced(readers)
     if consumer is None or not ignores_duplicates(consumer) or is_random_step(step):

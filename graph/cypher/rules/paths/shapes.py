@@ -1,4 +1,4 @@
-"""How an expansion lies in its pattern: whether later steps go on, close a cycle, or meet it."""
+"""Recognizes how other steps relate to an expansion: they extend it, close a cycle, or meet it."""
 
 from __future__ import annotations
 
@@ -34,17 +34,17 @@ _Link = p.Expand | p.RelationshipScan | p.VariableExpand
 
 
 def is_alike(step: p.VariableExpand) -> bool:
-    """Whether the test of a step is the same for all rows."""
+    """Whether an expansion's per-hop predicate is independent of the input row."""
     return free_variables(step.test) <= {*p.STEP_COLUMNS}
 
 
 def _allows(step: p.VariableExpand, other: _Link) -> bool:
-    """Whether an expansion may use every relationship that another step may."""
+    """Whether every relationship that ``other`` can match is also allowed in ``step``."""
     return step.test is None and (not step.types or set() < {*other.types} <= {*step.types})
 
 
 def _along(step: p.VariableExpand, other: _Link) -> tuple[str | None, str | None] | None:
-    """The ends of another step in the expansion's direction, if the expansion could take it."""
+    """Return the ends of ``other`` in the direction of ``step``, if ``step`` allows its hops."""
     if s.Direction.BOTH in (step.direction, other.direction) or not _allows(step, other):
         return None
     is_same = other.direction is step.direction
@@ -52,9 +52,10 @@ def _along(step: p.VariableExpand, other: _Link) -> tuple[str | None, str | None
 
 
 def go_on(step: p.VariableExpand, later: Sequence[p.Expand | p.VariableExpand]) -> bool:
-    """Whether some steps continue a path in its direction, over relationships that it allows.
+    """Whether the ``later`` steps extend a path in its direction, with types that it allows.
 
-    Such steps can meet a relationship of the path only within the component of its end.
+    If so, they can revisit a relationship of the path only within the strongly connected component
+    of the path's end node.
     """
     ahead: set[str | None] = {step.target}
     for each in later:
@@ -66,7 +67,9 @@ def go_on(step: p.VariableExpand, later: Sequence[p.Expand | p.VariableExpand]) 
 
 
 def follows_paths(step: p.VariableExpand) -> bool:
-    """Whether an expansion has the ends of long paths as its input. Their number is not known."""
+    """Whether an expansion continues from an earlier long one, so that its input size is
+    unknown.
+    """
     earlier = [*map(_as_link, chain_of(step.input))]
     deep = [each for each in earlier if isinstance(each, p.VariableExpand) and not each.is_short]
     return any(each.target in (step.source, step.target) and not each.into for each in deep)
@@ -77,12 +80,12 @@ def _as_link(step: p.Plan) -> p.Plan:
 
 
 def on_cycles(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.VariableExpand:
-    """An expansion that is part of a cycle runs only for the rows whose nodes lie on one."""
+    """If an expansion is part of a cyclic pattern, first drop the rows that lie on no cycle."""
     if step.direction is s.Direction.BOTH or not is_alike(step):
         return step
     before, _ = below_run(step.input, p.Filter)
     after = next((e for e in readers if not isinstance(e, (p.BuildPath, p.Filter))), None)
-    # For each cycle that the pattern closes, the greatest length of its other part.
+    # For each cycle through this expansion: the maximum length of the rest of the cycle.
     rests: list[int | None] = [0] if step.source == step.target and step.minimum > 0 else []
     for other in (_as_link(before), after):
         if isinstance(other, _Link) and _along(step, other) == (step.target, step.source):
@@ -120,7 +123,10 @@ def partner_of(step: p.VariableExpand, other: p.VariableExpand) -> str | None:
 def common_ends(
     step: p.VariableExpand, readers: Sequence[p.Plan]
 ) -> tuple[p.Plan, list[p.Plan]] | None:
-    """One step for ``(a)-[*]->(x)<-[*]-(b)``, and its readers, if they need only each ``x``."""
+    """Plan ``(a)-[*]->(x)<-[*]-(b)`` as ``CommonEnds``, if only the distinct ``x`` are needed.
+
+    Return the new step and the remaining steps above it.
+    """
     filters = [*takewhile(lambda each: isinstance(each, p.Filter), readers)]
     other, *rest = readers[len(filters) :]
     if not isinstance(other, p.VariableExpand) or step.minimum != other.minimum:

@@ -1,4 +1,4 @@
-"""Recognises the expressions that are a fold along a path, in any of their spellings.
+"""Recognises *folds*: expressions that combine a value from each step of a path into one number.
 
 ``length(p)``, ``size(r)`` and ``reduce(n = 0, r IN relationships(p) | n + r.km)`` are folds. So is
 a ``reduce`` over the nodes, over a group variable or over a comprehension of those, which adds,
@@ -26,9 +26,10 @@ _EXTREMES = {"apoc.coll.max": "max", "apoc.coll.min": "min", "coll.max": "max", 
 
 @dataclass(frozen=True, slots=True)
 class PathList:
-    """A list with a ``value`` of the ``ELEMENT`` for each step that passes ``test``.
+    """A list along a path, in the form ``[ELEMENT IN steps WHERE test | value]``.
 
-    The element is the step's ``column``. With ``has_first``, the path's first node is one, too.
+    ``column`` says whether ``ELEMENT`` is each step's relationship or one of its nodes. With
+    ``has_first``, the list also covers the path's first node.
     """
 
     column: str
@@ -47,10 +48,10 @@ class _AccumulatorUpdate(NamedTuple):
 
 @dataclass(slots=True)
 class PathScope:
-    """What the columns hold at some step above an expansion.
+    """Tracks which columns hold an expansion's path, at one of the steps above the expansion.
 
-    ``paths`` hold the expansion's path, ``longer`` a path of which it is a part, and ``lists`` a
-    list along it. The columns in ``later`` had another value or none when the expansion ran.
+    The columns ``paths`` hold that path, ``longer`` hold a path that contains it, and ``lists``
+    hold a list along it. The columns ``later`` are bound or changed after the expansion.
     """
 
     expansion: p.VariableExpand
@@ -58,7 +59,7 @@ class PathScope:
     paths: set[str] = field(default_factory=set)
     longer: set[str] = field(default_factory=set)
     later: set[str] = field(default_factory=set)
-    is_outside: bool = False  # of the subquery that has the expansion
+    is_outside: bool = False  # whether the step is outside the subquery with the expansion
 
     @property
     def names(self) -> set[str]:
@@ -66,7 +67,7 @@ class PathScope:
         return {*self.lists, *self.paths, *self.longer}
 
     def list_of(self, value: s.Expression) -> PathList | None:
-        """The list along the path that an expression is, if any."""
+        """Recognize a list along the path, such as ``nodes(p)``. Return None for anything else."""
         nodes = PathList(p.STEP, has_first=True)
         match value:
             case s.Variable(name):
@@ -88,7 +89,7 @@ class PathScope:
         return None
 
     def fold_of(self, value: s.Expression) -> p.PathFold | None:
-        """The fold that an expression is, if any."""
+        """Recognize a sum, product, minimum or maximum along the path, or return None."""
         match value:
             case s.FunctionCall("length", (s.Variable(name),)) if name in self.paths:
                 return p.PATH_LENGTH
@@ -115,14 +116,16 @@ class PathScope:
             case s.Binary("*", s.Literal() as factor, length) | s.Binary(
                 "*", length, s.Literal() as factor
             ):
-                # Without a step, no term would make the sum a float.
+                # A float factor needs at least one hop, or an empty path would give an integer.
                 types = (int, float) if self.expansion.minimum else (int,)
                 if type(factor.value) in types and self.fold_of(length) == p.PATH_LENGTH:
                     return factor
         return None
 
     def fold_of_condition(self, test: s.Expression) -> p.PathFold | None:
-        """For a condition that some element must meet, the fold that is 1 if one does, or 0."""
+        """Express an ``any()`` or IN test on the path as a maximum: 1 if an element passes, or
+        0.
+        """
         match test:
             case s.Quantifier("any", name, source, each):
                 listed = self.list_of(s.ListComprehension(name, source, each, None))
@@ -145,9 +148,9 @@ class PathScope:
                 else None
             )
         if listed.test is not None or not (self.expansion.minimum or listed.has_first):
-            return None  # the other functions give null for an empty list
+            return None  # the list may be empty, for which the functions below give null
         if name == "apoc.coll.sum":
-            # The function itself refuses the elements that it cannot add.
+            # Apply the function to each element, so that it still refuses invalid ones.
             number = s.FunctionCall(name, (s.ListLiteral((listed.value,)),))
             return self._fold(
                 listed, s.Literal(0.0), _AccumulatorUpdate("+", number, in_order=False)
@@ -187,7 +190,7 @@ class PathScope:
         return replace(fold, at_target=(operand,)) if self._is_known((operand,)) else None
 
     def _is_known(self, values: tuple[s.Expression | None, ...]) -> bool:
-        """Whether the expansion can compute some values in place of a later step."""
+        """Whether the expansion itself can evaluate these expressions from a later step."""
         names = free_variables(values) - {ELEMENT.name}
         if self.is_outside and not names <= {self.expansion.source, self.expansion.target}:
             return False
@@ -232,7 +235,7 @@ def _update_of(body: s.Expression, total: s.Variable) -> _AccumulatorUpdate | No
 def _scaled_product(
     body: s.Expression, total: s.Variable, initial: s.Expression
 ) -> _AccumulatorUpdate | None:
-    """The update by ``share * r.percent / 100``, if that is sure to divide floats."""
+    """Recognize a body like ``share * r.percent / 100`` as a product, if it divides floats."""
     match body:
         case s.Binary("/", product, s.Literal(divisor)) if type(divisor) in (int, float):
             begins_as_float = isinstance(initial, s.Literal) and type(initial.value) is float
@@ -246,7 +249,7 @@ def _scaled_product(
 def _conditional_update(
     test: s.Expression, then: s.Expression, otherwise: s.Expression, total: s.Variable
 ) -> _AccumulatorUpdate | None:
-    """The update by a CASE, one of whose two results is the accumulator."""
+    """Recognize a CASE that either keeps or updates the accumulator, such as a running minimum."""
     changed = otherwise if then == total else then
     if total.name not in free_variables(test):
         if (update := _update_of(changed, total)) is None:

@@ -1,4 +1,4 @@
-"""Plans a ``PathSummary``, which takes over the tests of the target from its readers."""
+"""Plans a ``PathSummary``, and moves later filters on the path's target into it."""
 
 from __future__ import annotations
 
@@ -29,20 +29,23 @@ from rayft.graph.cypher.syntax.trees import substitute
 
 __all__ = ["fused", "summarised"]
 
-# Up to this length the estimate is trusted. With fewer paths for each row, as in a forest, the rule
-# for counting does better with the plain expansion.
+# An expansion of at most _SHALLOW_HOPS hops has a reliable estimate. If that is below _PATHS_MIN
+# paths per input row, as in a forest, the plain expansion with ``count_matches.py`` is faster.
 _SHALLOW_HOPS, _PATHS_MIN = 10, 256
 
 
 def summarised(
     step: p.VariableExpand, readers: list[p.Plan], fresh: Callable[[str], str], *, is_search: bool
 ) -> tuple[p.PathSummary, list[p.Plan]] | None:
-    """A ``PathSummary``, if it can help. ``is_search``: a search for each row would do, too."""
+    """Return a ``PathSummary`` and the rewritten steps above it, or None if it would not help.
+
+    ``is_search`` says that a reachability search for each row is a valid alternative.
+    """
     is_shallow = step.maximum is not None and step.maximum <= _SHALLOW_HOPS
     if is_shallow and not step.into and step.rows < _PATHS_MIN * step.input.rows:
         return None
     if step.into and step.reverse and not is_search:
-        step = turned(step)  # floats are then added in the written order
+        step = turned(step)  # walk left to right, so that floats add up in the written order
     tests, readers = _tests_of_target(step, readers)
     uses = PathUses(step, readers, fresh)
     needs = needs_of(uses)
@@ -51,7 +54,8 @@ def summarised(
     filters = takewhile(lambda each: isinstance(each, (p.Filter, p.SemiApply)), uses.bare)
     tested = needed_below([each for each in filters if not is_recheck(each)])
     if needs.step_lists and step.target in tested and not step.into:
-        return None  # a row for a step does not know all targets of the paths over it
+        # Each row would be a single hop, which lacks the path targets that the filter tests.
+        return None
     kept = needs.kept - {step.relationship}
     is_end_read = step.target in kept or step.into
     may_share = follows_paths(step) and bool(
@@ -79,7 +83,7 @@ def summarised(
 def _can_summarise(step: p.VariableExpand, needs: PathNeeds) -> bool:
     is_each = any(measure.wanted is p.Wanted.EACH for measure in needs.measures)
     if is_each and step.cost_limit is not None:
-        return False  # the listing stops at the limit, and a summary would go on
+        return False  # The plain expansion prunes paths at the cost limit, and a summary cannot.
     if step.direction is s.Direction.BOTH and step.mode is not s.PathMode.WALK:
         counts = needs.count or any(measure.is_total for measure in needs.measures)
         return step.minimum <= 1 and not (counts or needs.continued or is_each)
@@ -89,7 +93,7 @@ def _can_summarise(step: p.VariableExpand, needs: PathNeeds) -> bool:
 def _tests_of_target(
     step: p.VariableExpand, readers: list[p.Plan]
 ) -> tuple[list[p.Plan], list[p.Plan]]:
-    """Split off the first readers that only decide whether a path's target is a match."""
+    """Split ``readers`` into the leading steps that only filter the path's target, and the rest."""
     of_path, counts = {str(step.relationship)}, not ignores_duplicates(readers[-1])
     tests: list[p.Plan] = []
     others: list[p.Plan] = []
@@ -116,7 +120,7 @@ def _tests_of_target(
 
 
 def fused(readers: list[p.Plan]) -> list[p.Plan]:
-    """Merge a last projection into the aggregation, so that each aggregate has its own folds."""
+    """Inline the last projection into the aggregation, so that no aggregates share a path value."""
     match readers:
         case [*earlier, p.Project(_, items) as last, p.Aggregation() as consumer]:
             computed = {name for name, value in items if not isinstance(value, s.Variable)}

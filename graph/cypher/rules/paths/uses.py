@@ -1,9 +1,9 @@
-"""Follows a path through its readers, and replaces each fold along it by a column.
+"""Traces a path through later steps, and replaces each fold (such as a cost sum) by a column.
 
-The result has two versions of the readers. In ``bare``, nothing builds the path or hands it on, so
-what those steps still read is what the statement needs. In ``guarded``, a fold is
-``coalesce(column, the fold as written)``. Those steps also take listed paths, and raise an error
-for exactly the rows for which the statement does.
+The result has two versions of those steps. The ``bare`` version neither builds the path nor passes
+it on, so it shows what else the statement needs. In the ``guarded`` version, each fold becomes
+``coalesce(column, original expression)``. That version also works if the paths are listed after
+all, and raises errors for exactly the same rows as the original statement.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["LENGTH", "MEASURE", "PathUses", "carrying", "with_expressions"]
 
-# The beginning of the name of each column that holds a fold.
+# The name prefix of the columns that hold a ``PathFold``, such as a path's cost.
 MEASURE = f"{p.HIDDEN}measure"
-# The same for a length, which is null only in a row without a path.
+# The name prefix of the columns that hold a path's length, which is null only without a path.
 LENGTH = f"{MEASURE}_length"
 _ONE = s.Literal(1)
 _NODE_COUNT = p.PathFold("+", _ONE, (s.Literal(0), _ONE))
 
 
 class PathUses:
-    """How some readers use the paths of one expansion.
+    """Describes how the steps above an expansion (its ``readers``) use its paths.
 
     Attributes:
         folds: the fold of each new column. Each place in the statement has a column of its own.
@@ -81,7 +81,7 @@ class PathUses:
             scope.is_outside = True
 
     def _builds_path(self, step: p.Plan) -> bool:
-        """Whether a step only gives the path another form. If so, its columns are noted."""
+        """Whether a step only builds the path or its node lists. If so, record its columns."""
         scope = self._scope
         if isinstance(step, p.StepNodes) and step.path in scope.paths:
             sides = (step.begins, p.FROM), (step.ends, p.STEP)
@@ -147,7 +147,7 @@ class PathUses:
         return with_expressions(step, self._measured)
 
     def _counting_rows(self, item: p.AggregateItem) -> p.AggregateItem:
-        """``count(p)`` and ``count(target)`` ask only whether a row has a match."""
+        """Make ``count(p)`` or ``count(target)`` read the path count, which is null if they are."""
         scope = self._scope
         names = scope.names | ({scope.expansion.target} - scope.later)
         names -= {scope.expansion.target} if scope.expansion.into else set()
@@ -168,7 +168,7 @@ class PathUses:
         }
         if (
             self.expansion.direction is not s.Direction.BOTH
-        ):  # or a step may come in both directions
+        ):  # An undirected hop may be walked either way, so it has no fixed first or second node.
             forms[PathList(p.STEP)] = call("tail", nodes)
             forms[PathList(p.FROM)] = s.Slice(nodes, None, s.Literal(-1))
         if (form := forms.get(self._scope.list_of(source))) is not None:
@@ -207,7 +207,9 @@ def with_expressions(step: p.Plan, change: Callable[[s.Expression], s.Expression
 
 
 def carrying(readers: Sequence[p.Plan], kinds: dict[str, Kind]) -> list[p.Plan]:
-    """The readers, which hand on some new columns to the last step that reads each."""
+    """Make the steps pass on each of the new columns ``kinds``, up to the last step that reads
+    it.
+    """
     found: list[p.Plan] = []
     needed: set[str] = set()
     for step in reversed(readers):
