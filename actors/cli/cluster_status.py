@@ -202,7 +202,7 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     state = "Something needs attention." if problems else _ALL_WELL
     if leaderless:
         state = f"No server leads group {listed(leaderless)}: nothing can be written there."
-    future = _tolerance(first.can_lose) or "Stop only a server that may_be_stopped."
+    future = _tolerance(first.can_lose) or "Stop only a server whose field may_be_stopped is true."
     whole["summary"] = f"There are {len(groups)} groups. {state} {future}"
     whole["groups"] = [
         {"group": number, **status.as_json(), "summary": status.state(f"group {number}")}

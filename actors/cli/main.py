@@ -285,8 +285,8 @@ def _start_node(plan: LaunchPlan, stopped: threading.Event) -> RayNode | None:
         return None
     else:
         report(
-            f"server {head.server_id}'s host does not answer: this one runs a Ray of its "
-            "own, and joins that host's Ray again when it is restarted"
+            f"server {head.server_id}'s host does not answer: this host runs a Ray of its own. "
+            "When you restart this command, it joins the other host's Ray cluster again"
         )
         directory = directory.with_name("ray_apart")
         shutil.rmtree(directory, ignore_errors=True)

@@ -116,7 +116,7 @@ def _oidc_settings(given: dict[str, str]) -> OidcSettings:
             remedy = "give it a value; tokens need at least an issuer and an audience"
             refuse_flag(_OIDC + name, "this flag is missing or empty", remedy)
     if {"jwks_uri", "discovery_uri"} <= given.keys():
-        message = f"discovery is not needed with {_OIDC}jwks_uri"
+        message = f"the OIDC discovery URL is not needed with {_OIDC}jwks_uri"
         refuse_flag(f"{_OIDC}discovery_uri", message, "leave one of them out")
     fetched = next(name for name in ("jwks_uri", "discovery_uri", "issuer") if name in given)
     if problem := url_problem(given[fetched]):

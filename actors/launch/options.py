@@ -97,8 +97,8 @@ LOCAL_RPC_PORT = 7001
 LOCAL_HOST = "127.0.0.1"
 TRANSPORTS = ("sockets", "ray")
 _BEGAN_ALONE = (
-    "the cluster in the data directory began with server 1 alone, so the file's other servers "
-    "start only once they have been added (rayft add-server)"
+    "the cluster in the data directory began with server 1 alone, so the other servers in the "
+    "coordination file start only once they have been added (rayft add-server)"
 )
 
 
@@ -145,7 +145,7 @@ class LaunchOptions:
     def _check_files_go_together(self) -> None:
         if self.channel_port is not None and self.server_id is None:
             remedy = "give it to the command of each server, with --server_id, or leave it out"
-            refuse_flag("--channel_port", "this flag applies to a single server", remedy)
+            refuse_flag("--channel_port", "this flag sets only one server's port", remedy)
         if self.join and self.server_id is None:
             remedy = "add --server_id with an id that was never used in that cluster"
             refuse_flag("--join", "--join needs the id of the server that is to join", remedy)
@@ -154,7 +154,11 @@ class LaunchOptions:
             remedy = f"add {file}, or leave --server_id out to start three servers on this machine"
             refuse_flag("--server_id", f"--server_id needs {file}", remedy)
         if self.coordination_config_file is not None and self.servers is not None:
-            refuse_flag("--servers", f"{file} lists the servers", "leave one of the two out")
+            refuse_flag(
+                "--servers",
+                f"{file} lists the servers, so --servers cannot also set their number",
+                "leave one of the two out",
+            )
 
 
 @dataclass(frozen=True, slots=True)

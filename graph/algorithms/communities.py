@@ -161,7 +161,8 @@ def _with_new_ids(ids: IntArray, seeds: IntArray) -> IntArray:
     greatest = int(seeds.max(initial=-1))
     if greatest + len(missing) > np.iinfo(np.int64).max:
         raise CypherArgumentError(
-            f"The seed {greatest} leaves no ids for new communities. Use smaller seeds."
+            f"The seed {greatest} leaves no ids for new communities, which are numbered above the "
+            "largest seed. Use smaller seeds."
         )
     ids[missing] = greatest + np.arange(1, len(missing) + 1)
     return ids

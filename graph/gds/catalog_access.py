@@ -30,7 +30,7 @@ class UserCatalog:
 
     def __init__(self, context: Context) -> None:
         if not isinstance(context.budget, Budget):
-            raise refusal("The catalog of graphs cannot be read where a constant is expected.")
+            raise refusal("The GDS graph catalog cannot be read where a constant is expected.")
         self._context = context
         self._budget = context.budget
         self.caller = context.budget.caller

@@ -629,7 +629,10 @@ def _read_cells(owner: TaggedCells, tags: TagArray, reader: ByteReader) -> IntAr
         rows = np.flatnonzero(tags == heap_tag)
         count = reader.u32()
         if count > len(rows):
-            raise CorruptionError(f"{count} values for {len(rows)} cells")
+            raise CorruptionError(
+                f"{count} values for {len(rows)} cells: a property column cannot have more values "
+                "than cells"
+            )
         if not count:
             continue
         values = reader.vector(count).data.tolist()

@@ -168,8 +168,8 @@ def start(arguments: Sequence[str]) -> int:
         print(f"warning: it will not start when this host boots: {problem}")
     if put_token_back(plan.durability_directory):
         print(
-            "~/.ray/auth_token had the token of another cluster: this cluster's token was "
-            "written there again"
+            "~/.ray/auth_token had the token of another cluster, so it was overwritten with this "
+            "cluster's token"
         )
     new = files.clear()
     if not new:

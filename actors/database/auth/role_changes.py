@@ -363,7 +363,10 @@ def _privileges_of(
         [change.condition],
     ]
     if prod(map(len, parts[1:])) * len(change.grantees) > AT_ONCE_MAX:
-        raise refused(f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it")
+        raise refused(
+            f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it into several "
+            "statements"
+        )
     return tuple(dict.fromkeys(RolePrivilege(action, *values) for values in product(*parts)))
 
 

@@ -346,8 +346,8 @@ class ServerDatabase:
         state = "has been dropped or replaced"
         if (lost := self.record.lost_group) and not self.dropped:
             state = (
-                f"was lost with group {lost}, and waits for its restore: rayft restore BACKUPS "
-                f"--lost_group {lost}"
+                f"was lost with group {lost}, and waits for its restore from a backup. Run: rayft "
+                f"restore BACKUPS --lost_group {lost}"
             )
         elif not self.dropped:
             state = f"is stopped. START DATABASE `{self.name}` starts it"

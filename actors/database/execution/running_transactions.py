@@ -33,8 +33,8 @@ _STATUS = {
 }
 
 TOO_LATE = (
-    "The transaction has been executed, and its changes are being replicated. It can no longer "
-    "be terminated, and is committed when a majority of the servers has them."
+    "The transaction has been executed, and its changes are being replicated. It can no longer be "
+    "terminated, and will be committed once a majority of the servers has stored the changes."
 )
 
 

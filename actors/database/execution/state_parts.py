@@ -100,7 +100,9 @@ def _trigger_holders(state: DatabaseState) -> Iterator[Holder]:
             )
             yield Holder("trigger", name, remedy, partial(_has_backlog_of, trigger))
         if trigger.last_error or trigger.backlog:  # a run may fail during the erasure
-            remedy = f"Its last error may quote a value. Use {alter} DISCARD ERRORS."
+            remedy = (
+                f"Its last error message may quote a deleted value. Use {alter} DISCARD ERRORS."
+            )
             yield Holder("trigger", name, remedy, partial(_has_error_of, trigger))
 
 
@@ -135,7 +137,9 @@ def _past_holders(state: DatabaseState) -> Iterator[Holder]:
         def remains(later: DatabaseState) -> bool:
             return later.past is not None and not (is_rewritten and later.past.latest == start)
 
-        remedy = f"It has what {held}. ERASE PAST OF `{name}` discards that."
+        remedy = (
+            f"The retained history still has what {held}. ERASE PAST OF `{name}` discards that."
+        )
         yield Holder("past", name, remedy, remains)
 
 

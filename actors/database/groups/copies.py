@@ -204,8 +204,9 @@ def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
     # empty.
     if now.started and not version:
         raise refused(
-            f"Group {copy.group} has lost its directories. Put them back, or else give it up: "
-            f"rayft restore BACKUPS --lost_group {copy.group}",
+            f"Group {copy.group} has lost its directories. Put them back, or abandon the group "
+            "and restore its databases from backups: rayft restore BACKUPS --lost_group "
+            f"{copy.group}",
             codes.DATABASE_UNAVAILABLE,
         )
     if version and (was is None or was.uuid != now.uuid):
@@ -238,7 +239,8 @@ def _placed(record: DatabaseRecord, directory: DatabaseDirectory, group: int) ->
     if (own.group == group) != (record.group == group) and own.move_count < record.move_count:
         raise refused(  # a move ends only after both of its groups have logged it
             f"Group {group} has lost the move of the database '{record.name}' to group "
-            f"{record.group} from its log. Drop that database, and restore a backup of it",
+            f"{record.group} from its log, so the groups disagree about where the database is. "
+            "Drop that database, and restore a backup of it",
             codes.DATABASE_UNAVAILABLE,
         )
     if group in (own.group, record.group) or own.move_count > record.move_count:
@@ -250,6 +252,6 @@ def diverged(group: int) -> GraphError:
     """The error for a group that knows more than the first one, which has lost part of its log."""
     return refused(
         f"Group {group} has users or databases that the first group has lost, or its directories "
-        "are of another cluster. Back up its databases, and restore them into a new cluster",
+        "belong to another cluster. Back up its databases, and restore them into a new cluster",
         codes.DATABASE_UNAVAILABLE,
     )

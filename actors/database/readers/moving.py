@@ -29,7 +29,7 @@ from rayft.graph.errors import ConflictError
 
 __all__ = ["adopt", "describe"]
 
-_NOT_RECORDED = "it has begun in read mode, in which no results are kept"
+_NOT_RECORDED = "it began in read mode, which does not record query results for revalidation"
 _UNREAD = "one of its results had not been read to the end when it began to write"
 _STATE_GONE = (
     "This transaction must continue on the leader, which no longer has the snapshot on which it "

@@ -253,7 +253,7 @@ class Assembly(Keeper):
             raise DirectoryRefused(f"{where}, and its vote is lost. {DAMAGED}")
         outcome = "No write is lost"
         if recovered.has_lost_entries:
-            outcome = "The lost entries come from the other servers"
+            outcome = "The lost entries will be replicated again from the other servers"
         log.error("the log was damaged", reason=recovered.damage, outcome=outcome)
         return f"{recovered.damage}. {outcome}; test that disk"
 

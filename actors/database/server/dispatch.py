@@ -240,7 +240,7 @@ class Dispatcher:
         if self._prepare_writes(context):
             raise write_in_read_mode()
         if not 0 <= request.part < request.parts:
-            text = f"there is no part {request.part} of {request.parts}"
+            text = f"invalid partitioned read: there is no part {request.part} of {request.parts}"
             raise GraphError(text, code=codes.REQUEST_INVALID)
         if (
             whole is None

@@ -532,7 +532,7 @@ def read_backup(
     contents = read_contents(reader)
     if len(contents.sizes) > 1 or contents.lists:
         what = "only a list of blocks" if contents.lists else "several databases"
-        raise CorruptionError(f"it holds {what}, and needs `rayft restore`")
+        raise CorruptionError(f"it holds {what}, so it can only be restored with `rayft restore`")
     (root,) = (read_graph_file(checked(pieces)) for _, pieces in graph_files(reader))
     return contents.head, root
 

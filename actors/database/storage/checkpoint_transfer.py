@@ -193,5 +193,7 @@ class BlockReceiver:
             self._blocks.damage,
         )
         if damage.keeper.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
-            raise CorruptionError("it lacks a database of which this server may have a good copy")
+            raise CorruptionError(
+                "the received checkpoint lacks a database of which this server may have a good copy"
+            )
         return manifest

@@ -56,7 +56,9 @@ class Incoming:
             return
         try:
             if offset > self.wanted or (offset < self.wanted and self._receiver is None):
-                raise CorruptionError(f"the chunk at byte {offset} does not follow the one before")
+                raise CorruptionError(
+                    f"the chunk at byte {offset} does not follow the previous chunk directly"
+                )
             if self._is_image:
                 self._file.write(data)
             elif self._receiver is None:

@@ -250,7 +250,9 @@ def _add_groups(
         try:
             rows = join(parts, only)
         except GroupMissing as error:
-            reason = errors.get(error.group, "no log of that group is archived for this moment")
+            reason = errors.get(
+                error.group, "no log of that group is archived for the requested time"
+            )
             raise BackupRefused(
                 f"{error}, and {reason}. --database restores one of another group"
             ) from None

@@ -69,7 +69,7 @@ class GroupBackup:
         outline, self.pieces = read_pieces(read_in_order(rows))
         head, manifest = outline.head, outline.manifest
         if not isinstance(head, DatabasesHead) or manifest is None or len(manifest.groups) != 1:
-            raise _Unsettled("a new group does not know the cluster's databases yet")
+            raise _Unsettled("a new group has not received the cluster's list of databases yet")
         self.head, self.manifest, self.saved = head, manifest, outline.directory
         (self.state,) = manifest.groups
         self.directory = DatabaseDirectory.decode(self.state.directory)
@@ -143,8 +143,9 @@ def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
                 continue
             if part.directory.catalog.cluster_id != first.catalog.cluster_id:
                 raise _Unsettled(
-                    f"group {group} has the database {record.name}, which the first group has lost "
-                    "in a recovery. Save each database with --database"
+                    f"group {group} has the database {record.name}, but the first group has lost "
+                    "its record of that database in a recovery. Back up each database separately "
+                    "with --database"
                 )
             successor = first.named(record.name)
             if successor is not None and _newest_copy(successor, parts) is None:

@@ -205,7 +205,9 @@ def replay(
     """
     replica = ReplayedBackup(backup, scratch, branches=branches, cluster_id=plan.cluster_id)
     if replica.applied_index != plan.after:
-        raise BackupRefused(f"{backup.name} is not the backup that the archived log names")
+        raise BackupRefused(
+            f"{backup.name} is not the backup that the archived log names as its starting point"
+        )
     commands, reached, next_ms = CommandAssembler(), plan.after, 0
     try:
         cut = None if moment is None else _cut(location, plan, moment)

@@ -107,7 +107,10 @@ class ReplayedBackup(Replica):
             try:
                 self.arrivals.check(transit.top)
             except CorruptionError:
-                raise GraphError(f"the move of {record.name} began before that backup") from None
+                raise GraphError(
+                    "the log after the backup lacks some of the moved data, because "
+                    f"the move of {record.name} began before that backup"
+                ) from None
         elif transit and database and transit.stage is MoveStage.LEFT and not database.is_suspended:
             kept = self._departed[transit.move.database] = {}
             for one in self.databases.with_branches(database):
@@ -164,5 +167,8 @@ class ReplayedBackup(Replica):
             manifest = as_part(manifest, directory, held, graph_of, place)
             directory = directory.with_records(sorted(held, key=lambda one: one.number))
         elif directory.catalog.further:
-            raise BackupRefused("the cluster had several groups then, and the backup is older")
+            raise BackupRefused(
+                "the cluster had several groups at the requested time, and the backup is older "
+                "than those groups"
+            )
         return write_databases(directory, graph_of, place, created, manifest=manifest)

@@ -212,7 +212,10 @@ def _pool_of(
     root: Path | None, settings: dict[str, Any], *, shared: bool, read_only: bool
 ) -> ConnectionPool:
     if shared and read_only:
-        remedy = "leave out shared, since readers need no server; or else use query(read=True)"
+        remedy = (
+            "leave out shared, because read_only=True needs no server; or leave out read_only and "
+            "use query(read=True)"
+        )
         raise _wrong(
             "read_only",
             "it cannot be combined with shared=True, which opens the directory for writing",

@@ -236,7 +236,7 @@ class Importer:
         self.report.skip(row)
         if self.report.skipped_count > self._skipped_max:
             raise ImportStopped(
-                f"{str(row).rstrip('.')}. More rows cannot be imported than --bad-tolerance allows "
+                f"{str(row).rstrip('.')}. The input has more bad rows than --bad-tolerance allows "
                 f"({self._skipped_max:,})"
             )
 

@@ -146,8 +146,9 @@ class ImportPlan:
         exports: list[ImportInput] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
         if not self.append and any(has_first_nodes(database, source) for source in exports):
             raise FileProblem(
-                "nothing was imported: the graph has the first nodes of these files already, and "
-                "the files have no keys to find them by. --append imports them once more"
+                "nothing was imported: these files seem to have been imported before. The graph "
+                "has the first nodes of these files already, and the files have no keys for "
+                "matching existing nodes. --append imports them again, as duplicates"
             )
 
 

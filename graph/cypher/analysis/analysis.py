@@ -386,8 +386,8 @@ class _Analysis(SubqueryAnalysis):
             ):
                 self.fail(
                     "UndefinedVariable",
-                    f"SEARCH needs `{node.variable}` before it matches its pattern. Find"
-                    f" `{node.variable}` in an earlier MATCH",
+                    f"SEARCH needs `{node.variable}` before it matches its pattern, but only that "
+                    f"pattern binds the variable. Find `{node.variable}` in an earlier MATCH",
                     node.position,
                 )
 

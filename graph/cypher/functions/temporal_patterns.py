@@ -223,7 +223,9 @@ def read_duration(value: Any, pattern: Any) -> Duration:
     expression = "".join(r"(-?\d{1,18}+)" if count else re.escape(text) for text, count in tokens)
     found = re.fullmatch(expression, value, re.ASCII) if len(value) <= _TEXT_CHARS_MAX else None
     if found is None:
-        raise _no_match(text, value, "DURATION", "Each letter stands for a number of that unit.")
+        raise _no_match(
+            text, value, "DURATION", "The text must have an integer for each unit in the pattern."
+        )
     months = days = nanos = 0
     letters = [letter for letter, count in tokens if count]
     for letter, digits in zip(letters, found.groups(), strict=True):

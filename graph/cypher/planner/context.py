@@ -344,9 +344,9 @@ def _without_patterns(node: s.Reduce, pair: s.Variable) -> s.Reduce:
             return s.Index(pair, s.Literal(0)) if part == found[0] else None
         if node.accumulator in free_variables(part):
             raise CypherSyntaxError(
-                f"A pattern or subquery in reduce() can use {written_name(node.variable)}, but not"
-                f" {written_name(node.accumulator)}: compute it before, for each element of the"
-                " list."
+                f"A pattern or subquery in reduce() can use {written_name(node.variable)}, but "
+                f"not {written_name(node.accumulator)}, the accumulator. Evaluate the pattern or "
+                "subquery in an earlier clause, for each element of the list."
             )
         found.append(part)
         return s.Index(pair, s.Literal(len(found) - 1))

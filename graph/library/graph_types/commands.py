@@ -177,7 +177,8 @@ def _dropped_names(body: GraphTypeBody, schema: Schema) -> Iterable[str]:
         if not element.is_bare and set(rules) != set(_constraints_of(element)):
             raise SchemaError(
                 f"The element type `{element.label}` has another definition: "
-                f"{element_types(rules)[0]}. Give all of that, or nothing after =>.",
+                f"{element_types(rules)[0]}. To drop it, repeat that definition exactly, or write "
+                "nothing after =>.",
                 code=_DROP_FAILED,
             )
         for user in schema.enforcing.get(element.label, ()) if element.entity == NODE else ():

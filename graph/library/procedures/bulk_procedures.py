@@ -96,7 +96,9 @@ def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:
     numbers = np.concatenate([_array([one.id for one in singles]), *(op.ids for op in nodes)])
     count = len(numbers)
     if not np.array_equal(np.sort(numbers), np.arange(count)):
-        raise CypherArgumentError(f"The nodes must have the numbers 0 to {count - 1}, each once.")
+        raise CypherArgumentError(
+            f"The new nodes of an import batch must have the numbers 0 to {count - 1}, each once."
+        )
     first: int = call.changes.allocator.nodes(count)
     for op in nodes:
         step.create_nodes(op.ids + first, op.labels, op.properties)

@@ -52,7 +52,10 @@ def _page(call: Call, count: int, columns: Iterable[Vector]) -> Vector:
 def _scan(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     (of_nodes, name, start), root = arguments, call.root
     if type(name) is not str or type(start) is not int or start < 0:
-        raise CypherArgumentError(f"{SCAN} takes a label or type, and the id to start at.")
+        raise CypherArgumentError(
+            f"{SCAN} takes a label or type as a string, and the id to start at as a non-negative "
+            "integer."
+        )
     scan = root.scan_nodes if of_nodes else root.scan_relationships
     ids, following = scan(name, start, PAGE_ROWS_MAX)
     columns = (ids,) if of_nodes else (ids, *root.relationship_ends(ids))
@@ -68,7 +71,9 @@ def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     id_stop = root.next_node_id if of_nodes else root.next_relationship_id
     ids = given.data[:PAGE_ROWS_MAX]
     if not has_keys or given.kind is not Kind.INT or ids.min() < 0 or ids.max() >= id_stop:
-        raise CypherArgumentError(f"{READ} takes ids that {SCAN} gave, and a list of keys.")
+        raise CypherArgumentError(
+            f"{READ} takes ids that {SCAN} has returned, and a list of property keys."
+        )
     if any(root.may_be_large(key, of_nodes=of_nodes) for key in keys):
         ids = ids[: root.rows_that_fit(ids, of_nodes=of_nodes)]
     alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)

@@ -93,9 +93,9 @@ def _new_owner(call: Call, definition: TriggerDefinition) -> str:
     if caller.has_token and not definition.as_invoker:
         raise GraphError(
             ErrorText(
-                "A user who has logged on with a token has no rights once that has expired, so "
-                "no trigger can run with them. Write SECURITY INVOKER, or create the trigger as "
-                "a user with a password."
+                "A user who has logged on with a token has no rights once the token has expired, "
+                "so a trigger cannot run with that user's rights. Write SECURITY INVOKER, or "
+                "create the trigger as a user with a password."
             ),
             code="Neo.ClientError.Security.Forbidden",
         )

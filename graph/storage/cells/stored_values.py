@@ -498,7 +498,9 @@ class StoredValues(dict[int, Any]):
         pages, firsts, count, newest = self._parts
         listed = numbers.tolist()
         if listed and not 0 <= listed[0] <= listed[-1] < count + len(newest):
-            raise CorruptionError("a cell of the stored graph names a value that is not stored")
+            raise CorruptionError(
+                "a property in the stored graph refers to a value that is not stored"
+            )
         start, stop = bisect_left(listed, 1), bisect_left(listed, count)
         decoded: list[Any] = [None] * start
         while start < stop:

@@ -335,7 +335,7 @@ def _take_indirect(fields: Fields, letter: str, count: int, value: str) -> None:
         fields["part of day"] = value
     elif letter in "ec":
         if not 1 <= number <= len(_DAYS):
-            raise ValueError(f"A week has no day {number}.")
+            raise ValueError(f"Days of the week are numbered 1 to 7. A week has no day {number}.")
         fields["weekday"] = number if words else (number + 5) % 7 + 1
     elif letter in "AN":
         seconds, fields["nano"] = divmod(number * (10**6 if letter == "A" else 1), 10**9)

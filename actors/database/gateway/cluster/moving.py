@@ -74,7 +74,7 @@ class MoveDriver:
         self._caller = caller.as_cluster(FIRST_GROUP)
         self._move = move
         self._clock = caller.view.clock
-        self._problem = "Its writes had to wait for too long"
+        self._problem = "Its writes had to wait for too long during the move"
 
     async def run(self) -> None:
         """Move the database if possible, and then remove the move from the catalog."""

@@ -105,6 +105,10 @@ async def kill_connections(context: CommandContext, names: list[Any]) -> Rows:
             continue
         row, gateway = chosen[name]
         closed = gateway is None or answered[gateway.key]
-        message = "Connection found" if closed else "Its gateway did not answer; it may be open"
+        message = (
+            "Connection found"
+            if closed
+            else "Its gateway did not answer; the connection may still be open"
+        )
         rows.append([name, row["user"], message])
     return rows

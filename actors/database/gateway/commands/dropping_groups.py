@@ -69,8 +69,9 @@ async def _await_archive(group: Caller) -> None:
                 return
             raise refused(
                 f"The end of the log of group {group.group} is not archived yet, so its last "
-                "writes could never be restored. Let `rayft backup --every` run, and try again. "
-                f"To discard that log, run: DROP GROUP {group.group} FORCE"
+                "writes could never be restored if the group were dropped now. Let `rayft backup "
+                f"--every` run, and try again. To discard that log, run: DROP GROUP {group.group} "
+                "FORCE"
             )
         await asyncio.sleep(_POLL_SECONDS)
         status = await read_status(group)

@@ -60,8 +60,8 @@ _IN_DOUBT: Final = (
     "committed. It will not be retried."
 )
 _GATEWAY_SILENT: Final = (
-    "The transaction's server has stopped it. Its gateway did not answer, and may have sent it to "
-    "another server."
+    "The server has stopped the transaction. However, the transaction's gateway did not answer, "
+    "and may have sent it to another server."
 )
 # The limit on rows when SHOW TRANSACTIONS is joined with the preceding clause's rows.
 _JOINED_ROWS_MAX: Final = 100_000

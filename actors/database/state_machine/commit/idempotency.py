@@ -38,9 +38,9 @@ def is_repeated(
         return False
     if not committed:
         raise GraphError(
-            f"The outcome of transaction {key.decode('utf-8', 'replace')!r} was asked for "
-            "before the transaction arrived, and the answer was that it would never be "
-            "committed. Nothing of it was done. Run it with another rayft.transaction_id.",
+            f"A client asked for the outcome of transaction {key.decode('utf-8', 'replace')!r} "
+            "before the transaction arrived, and was told that it would never be committed. "
+            "Nothing of it was done. Run it with another rayft.transaction_id.",
             code=NEVER,
         )
     _, reply = done(context)

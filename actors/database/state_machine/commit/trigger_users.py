@@ -85,4 +85,4 @@ class TriggerUsers:
             awaited = f"the user '{users.name_of(firing.invoker).removesuffix(' (dropped)')}'"
         else:
             return None
-        return GraphError(f"It waits for {awaited} to be created.", code=codes.FORBIDDEN)
+        return GraphError(f"The trigger waits for {awaited} to be created.", code=codes.FORBIDDEN)

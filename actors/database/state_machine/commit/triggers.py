@@ -70,8 +70,8 @@ _VALIDATIONS: Final = (
 )
 _ERROR_CHARS_MAX: Final = 1_000
 _NOT_FOR_OWNER: Final = (
-    "The run was recorded while the owner was absent, and may have data that is hidden from that "
-    "user."
+    "This trigger run was queued while the trigger's owner was absent, so it may contain data "
+    "that is hidden from that user."
 )
 
 

@@ -171,7 +171,9 @@ class Mover:
             export = Export(step)
         if step.piece == export.piece:  # a retry, whose first answer was lost
             self._answer(
-                context, export.answer or MoveAnswer(stage, "Reading blocks takes too long")
+                context,
+                export.answer
+                or MoveAnswer(stage, "Reading the database's storage blocks takes too long"),
             )
         elif step.piece == export.piece + 1:
             export.go_on(self._replica, self._held(step.move), stage)

@@ -66,8 +66,8 @@ class RestoreParts:
             self.name = part.restore
         if (part.restore, part.offset) != (self.name, self.size):
             raise CorruptionError(
-                f"a log entry is damaged: a part of a backup at byte {part.offset} does not follow "
-                f"the {self.size} bytes before it"
+                f"a log entry is damaged: a part of a backup starts at byte {part.offset}, so it "
+                f"does not follow the {self.size} bytes received so far"
             )
         if self._blocks is not None:
             blocks = split_records(part.data)

@@ -107,6 +107,6 @@ def _danger_of_stranger(
         return ""
     return (
         f"{wanted.source} {'is' if is_recorded else 'may be'} another cluster than the one that "
-        f"was followed, and does not continue the copies of {listed(foreign)}. If the first "
-        "cluster is lost, use --take-over"
+        "was followed, and its changes cannot be applied to the standby's copies of "
+        f"{listed(foreign)}. If the original source cluster is lost, use --take-over"
     )

@@ -56,8 +56,9 @@ def extract_nodes(
         if name in chosen:
             if label in taken:
                 raise FileProblem(
-                    f"--extract: a table's rows are nodes :{label} already. Name another label "
-                    f"with --extract {name}=LABEL, or refer to them with --reference"
+                    f"--extract: the rows of a table are imported as nodes :{label} already. Name "
+                    f"another label with --extract {name}=LABEL, or refer to those nodes with "
+                    "--reference"
                 )
             key, kind = profile.columns[name].name, names.reference_type(name, names.words(label))
             draft.references[name] = Reference(

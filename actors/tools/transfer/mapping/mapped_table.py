@@ -262,7 +262,11 @@ class _RowConverter:
         if others := self.others:
             for row, cells in enumerate(zip(*map(others.cells, reference.properties), strict=True)):
                 if any(cell is not None for cell in cells):
-                    others.refuse(row, f"the values of {named} have no id, and are left out")
+                    others.refuse(
+                        row,
+                        f"the values of {named} have no id in this row to identify their node, "
+                        "and are left out",
+                    )
             found += others.refused()
         return [replace(row, is_reference=True) for row in found]
 

@@ -195,7 +195,8 @@ class MappingFile:
             if len(named) != 1:
                 there = ", ".join(table.name for table in tables) or "none"
                 raise FileProblem(
-                    f"{self._path} needs one table {entry.table!r}; the files have {there}"
+                    f"{self._path} needs exactly one table named {entry.table!r}; the files have "
+                    f"{there}"
                 )
             found.append((named[0], self._mapping(entry, named[0])))
         return found

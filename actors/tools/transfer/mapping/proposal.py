@@ -628,8 +628,8 @@ class _Proposer:
                 return Reference(end.columns, other.labels[0], key)
         table = draft.profile.table
         raise FileProblem(
-            f"{table.origin} refers to the rows of {end.table} by their own key. Import these "
-            f"without --id, or leave it out: --kind {table.name}=skip"
+            f"{table.origin} refers to the rows of {end.table} by their own key. Import the "
+            f"referenced table without --id, or skip the referring table: --kind {table.name}=skip"
         )
 
     def _type_as_ids(self, draft: MappingDraft, end: Reference) -> None:

@@ -107,7 +107,9 @@ def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
         tables[-1].part = key
         if key in by_position:
             tables[-1].ends = tuple(ForeignKey((end,), f"{path}[nodes]", ()) for end in _ENDS)
-            tables[-1].notes.append("source and target are positions in the list of nodes")
+            tables[-1].notes.append(
+                "the values of source and target are positions in the list of nodes"
+            )
         elif by_position and key == "nodes":
             tables[-1].primary_key, tables[-1].is_numbered = (_POSITION,), True
     if others := [key for key in document if key not in lists]:

@@ -281,8 +281,8 @@ def _candidates(
         # the size of the statement.
         if isinstance(node, CallProcedure) and node.name in RANKED_SEARCHES.values():
             parser.error(
-                "SEARCH ... AMONG MATCHES cannot have this other SEARCH in its conditions."
-                " Run that one in an earlier MATCH",
+                "SEARCH ... AMONG MATCHES cannot have another SEARCH of this form nested in its "
+                "conditions. Run the inner SEARCH in an earlier MATCH",
                 at=at,
             )
     where = all_of(each for each in conjuncts(match.where) if score not in free_variables(each))
