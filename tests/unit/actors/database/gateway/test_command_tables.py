@@ -66,7 +66,7 @@ def test_columns_of_an_earlier_command() -> None:
 
 def test_the_engine_has_a_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tables, "ENGINE_SECONDS_MAX", -1.0)
-    with pytest.raises(LimitError, match="timeout"):
+    with pytest.raises(LimitError, match=r"timeout|timed out"):
         select("YIELD id")
 
 

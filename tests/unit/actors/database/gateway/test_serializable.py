@@ -199,7 +199,7 @@ def test_what_is_kept_for_the_second_run_is_limited(driver, monkeypatch):
     with driver.session() as session:
         tx = session.begin_transaction(metadata=SERIALIZABLE)
         tx.run("CREATE (:Done) RETURN size($text)", text="x" * 600_000).consume()
-        with pytest.raises(ClientError, match=r"may take 1 MiB.*isolation level 'snapshot'"):
+        with pytest.raises(ClientError, match=r"at most 1 MiB.*isolation level 'snapshot'"):
             tx.run("RETURN size($text)", text="x" * 600_000).consume()
     assert value(driver, "MATCH (d:Done) RETURN count(d)") == 0
 

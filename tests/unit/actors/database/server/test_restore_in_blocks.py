@@ -121,7 +121,7 @@ def test_the_client_waits_for_checkpoints(
     monkeypatch.setattr(restore_parts, "CHECKPOINT_BYTES", 10**9)
     monkeypatch.setattr(upload, "PAUSE_SECONDS", 0)
     leader = cluster.leader()
-    with monkeypatch.context() as patch, pytest.raises(BackupRefused, match="to its disk yet"):
+    with monkeypatch.context() as patch, pytest.raises(BackupRefused, match="still writing"):
         patch.setattr(upload, "WAIT_SECONDS_MAX", 0)
         send(cluster, graph, lambda part: None)
 

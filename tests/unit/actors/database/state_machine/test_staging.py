@@ -158,8 +158,8 @@ def test_the_past_has_the_whole_write_set(bench):
 def test_parts_that_do_not_fit_together_are_damage():
     parts = StagedBytes()
     parts.add(StagedPart(0, memoryview(b"abc")), 7)
-    with pytest.raises(CorruptionError, match="needs 4 bytes"):
+    with pytest.raises(CorruptionError, match="should hold 4 bytes"):
         parts.add(StagedPart(4, memoryview(b"e")), 8)
-    with pytest.raises(CorruptionError, match="needs 2 bytes"):
+    with pytest.raises(CorruptionError, match="should hold 2 bytes"):
         parts.take(2)
     assert parts.take(3) == b"abc"
