@@ -172,9 +172,7 @@ def columns_of(plan: p.Plan) -> Names:
 
 
 def narrowed(step: _Node, needed: Names) -> _Node | None:
-    """Remove a step's optional outputs that are not ``needed``. Return None if it becomes
-    useless.
-    """
+    """Remove a step's unneeded optional outputs. Return None if the step becomes useless."""
     if type(step) not in _ON_DEMAND and type(step) is not p.BuildPath:
         return step
     is_path = isinstance(step, p.StepNodes) or (isinstance(step, p.BuildPath) and not step.acyclic)

@@ -34,9 +34,7 @@ PATH_LENGTH = PathFold("+", Literal(1), (Literal(0),))
 
 
 class Wanted(Enum):
-    """How a statement aggregates the values of a ``PathFold``, such as the cost, over many
-    paths.
-    """
+    """How a statement aggregates a ``PathFold``, such as the cost, over many paths."""
 
     EACH = "each"  # no aggregation: paths with different values stay in separate rows
     LEAST = "min"

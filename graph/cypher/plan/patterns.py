@@ -65,9 +65,7 @@ class Degree(Step):
 
 @dataclass(frozen=True, slots=True)
 class Hop:
-    """One relationship of a chain. It must differ from the earlier hops at the indexes
-    ``others``.
-    """
+    """One relationship of a chain, which must differ from the hops at the indexes ``others``."""
 
     types: tuple[str, ...]
     direction: Direction

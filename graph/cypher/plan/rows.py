@@ -96,9 +96,7 @@ class Limit(Step):
 
 @dataclass(frozen=True, slots=True)
 class Unwind(FallibleStep):
-    """Gives a row for each element of a list, with the columns ``needed``, or all if that is
-    None.
-    """
+    """Gives a row for each element of a list. It keeps the columns ``needed``, or all if None."""
 
     source: Expression
     variable: str

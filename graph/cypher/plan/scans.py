@@ -63,9 +63,7 @@ class DynamicLabelScan(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class DynamicTypeScan(FallibleStep):
-    """Scans a superset of the relationships for ``:$all(names)`` (``every``) or
-    ``:$any(names)``.
-    """
+    """Scans a superset of the matches of ``:$all(names)`` (``every``) or ``:$any(names)``."""
 
     variable: str
     names: Expression

@@ -28,9 +28,7 @@ _Node = TypeVar("_Node", bound=Plan)
 
 
 def walk(plan: Plan) -> list[Plan]:
-    """Return all nodes of a plan in preorder. A node's index in this list is its operator
-    number.
-    """
+    """List all nodes of a plan in preorder. A node's index is its operator number."""
     found: list[Plan] = []
     stack = [plan]
     while stack:

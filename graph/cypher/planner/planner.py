@@ -136,9 +136,7 @@ def _last_reads(operators: _Operators, needed: Names) -> dict[str, int]:
 
 
 def _counting_position(operators: _Operators) -> int | None:
-    """The position of the first grouping, if it counts variable-length matches by at most one
-    key.
-    """
+    """Find the first grouping, if it counts variable-length matches by at most one key."""
     has_recursion = False
     for at, operator in enumerate(operators):
         if isinstance(operator, logical.Grouping):
@@ -152,9 +150,7 @@ def _counting_position(operators: _Operators) -> int | None:
 def _by_length(
     context: PlannerContext, operators: _Operators, given: Scope, listing: Planned, needed: Names
 ) -> Planned:
-    """Replace the plan ``listing`` by a union of one plan per path length, if that counts
-    faster.
-    """
+    """Replace ``listing`` by a union of one plan per path length, if that counts faster."""
     plan, scope = listing
     if not has_many_paths(plan, context.runs) or not (lengths := split_by_length(operators)):
         return listing

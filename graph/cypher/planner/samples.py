@@ -254,9 +254,7 @@ class Sample:
         return ids, total
 
     def _value_counts(self, ids: IntArray, key: str, is_node: bool) -> list[int]:
-        """Count the occurrences of each value of the property ``key`` among the entities
-        ``ids``.
-        """
+        """Count how often each value of the property ``key`` occurs in the entities ``ids``."""
         read = self._root.node_property if is_node else self._root.relationship_property
         return value_counts(read(ids, key))
 

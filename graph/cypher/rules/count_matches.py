@@ -512,9 +512,7 @@ def _counted_variable(item: p.AggregateItem) -> str | None:
 
 
 def _stops_sooner(listing: p.Plan, counting: p.Plan) -> bool:
-    """Whether an EXISTS is faster with ``listing``, which can stop early, than with
-    ``counting``.
-    """
+    """Whether ``listing``, which can stop early, answers an EXISTS faster than ``counting``."""
     if not streams_in_order(listing, renumbered=True):
         return False
     if not streams_in_order(counting, renumbered=True):

@@ -216,9 +216,7 @@ def _loses_order(plan: p.Plan, variable: str | None) -> bool:
 
 
 def _hands_order_on(step: p.Plan) -> bool:
-    """Whether a step preserves order, and tolerates a reordered input or a ``KeepOrder``
-    wrapper.
-    """
+    """Whether a step preserves order, and tolerates a reordered input or a ``KeepOrder``."""
     is_fixed = is_write(step) or isinstance(step, (p.Argument, p.KeepOrder, p.Recall))
     return keeps_order(step) and not is_fixed
 

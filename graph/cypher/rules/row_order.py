@@ -208,9 +208,7 @@ def _replaces(nodes: list[p.Plan]) -> bool:
 
 
 class _Judge:
-    """Detects whether another step of a subquery reads or overwrites what one of its steps
-    writes.
-    """
+    """Detects whether one step of a subquery reads or overwrites what another step writes."""
 
     def __init__(self, inner: p.Plan, plain: frozenset[str]) -> None:
         self.nodes = list(steps(inner))
@@ -259,9 +257,7 @@ class _Judge:
         )
 
     def _merged_by(self, node: p.Plan) -> dict[str, s.Expression]:
-        """Return the properties of a simple node MERGE if the outer row determines them, else
-        {}.
-        """
+        """Return a simple node MERGE's properties if the outer row determines them, else {}."""
         if not isinstance(node, p.Merge) or node.fast != "node" or node.named:
             return {}
         given = node.nodes[0].properties

@@ -205,9 +205,7 @@ def with_children(tree: _Tree, change: Callable[[object], object]) -> _Tree:
 
 
 def rewrite(tree: _Tree, visit: Callable[[object], object]) -> _Tree:
-    """Rewrite a tree top-down. ``visit`` returns a node's replacement, or None to descend into
-    it.
-    """
+    """Rewrite a tree top-down. ``visit`` returns a node's replacement, or None to descend."""
 
     def changed(node: object) -> object:
         replacement = visit(node)

@@ -35,9 +35,7 @@ Access = Callable[[list[Expression]], AccessPath | None]
 
 
 def union_of(parts: Sequence[AccessPath], *implied: Expression) -> AccessPath:
-    """Return the union of the access paths ``parts``. It consumes a predicate if every part
-    does.
-    """
+    """Return the union of several access paths. It consumes a predicate if every part does."""
     first = parts[0]
     leaves = tuple(part.on(Argument()) for part in parts)
     # Unions may be nested, and each needs a column of its own.

@@ -639,9 +639,7 @@ class PatternSolver:
         return cost + min(onward, self._pooled_cost(start.variable))
 
     def _pooled_cost(self, source: str) -> float:
-        """Bound the cost of one search from all source nodes at once; infinite if not
-        applicable.
-        """
+        """Bound the cost of one search from all sources at once; infinite if not applicable."""
         if len(self.graph.edges) != 1 or not self.context.distinct_ends:
             return inf
         edge = self.graph.edges[0]

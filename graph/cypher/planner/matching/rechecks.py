@@ -162,9 +162,7 @@ class Rechecks:
     def dynamic_guard(
         self, variable: str, names: s.Expression, state: Unmatched, *values: s.Expression
     ) -> PatternRemainder | None:
-        """Like ``guard``, for a step with dynamic labels or types, and the lookup keys
-        ``values``.
-        """
+        """Like ``guard``, for a step with dynamic labels or types that looks up ``values``."""
         fallible = [value for value in values if can_fail(value, self._types)]
         state = state.without(
             test
@@ -264,9 +262,7 @@ class Rechecks:
         return None
 
     def _semi_join(self, test: s.Expression, scope: Scope) -> p.SemiApply:
-        """Plan a predicate and its subqueries as one step, which can then catch all their
-        errors.
-        """
+        """Plan a predicate and its subqueries as one step, which can catch all their errors."""
         inner, lifted = self._context.lift(p.Argument(), test, scope)
         match inner:
             case p.RollUp(p.Argument(), rows, row, name, "exists"):

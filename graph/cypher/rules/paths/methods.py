@@ -90,9 +90,7 @@ class _MethodChooser:
         return f"{prefix}_of_path{next(self._numbers)}"
 
     def visit(self, plan: p.Plan, outer: list[p.Plan]) -> _Rewritten:
-        """Rewrite a plan and the steps above it. In a subquery, ``outer`` begins with an
-        ``Exit``.
-        """
+        """Rewrite a plan and the ``outer`` steps above it, which begin with its ``Exit``."""
         first, *readers = chain_of(plan) + outer
         plan, readers = self._visit_inner(first, readers)
         while readers and not isinstance(readers[0], Exit):
@@ -147,9 +145,7 @@ class _MethodChooser:
     def _reduced(
         self, step: p.VariableExpand, readers: list[p.Plan], *, is_many: bool
     ) -> _Rewritten | None:
-        """Use a reachability search or a ``PathSummary``, if later steps need no individual
-        path.
-        """
+        """Use a reachability search or a ``PathSummary``, if no individual path is needed."""
         passed, consumer = until_consumer(readers) if step.is_short else until_reduced(readers)
         if consumer is None:
             return None

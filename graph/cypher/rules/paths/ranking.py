@@ -83,9 +83,7 @@ def ranked(
 
 
 def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
-    """Return the path value (such as a cost) that is the first sort key, and whether it
-    descends.
-    """
+    """Return the first sort key as a path value (such as a cost), and whether it descends."""
     name, descending = top.items[0]
     key = uses.values.get(s.Variable(name))
     if key is None or (len(top.items) > 1 and not isinstance(key, s.Variable)):

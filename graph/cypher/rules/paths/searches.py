@@ -48,9 +48,7 @@ def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) ->
 
 
 def first_match(step: p.VariableExpand, readers: list[p.Plan]) -> p.Plan | None:
-    """Use a reachability search below LIMIT 1, where the number of paths to a node is
-    irrelevant.
-    """
+    """Use a reachability search below LIMIT 1, where the number of paths is irrelevant."""
     _, limit = until_consumer(readers)
     if not isinstance(limit, p.Limit) or limit.limit != s.Literal(1) or limit.skip is not None:
         return None

@@ -67,9 +67,7 @@ def go_on(step: p.VariableExpand, later: Sequence[p.Expand | p.VariableExpand]) 
 
 
 def follows_paths(step: p.VariableExpand) -> bool:
-    """Whether an expansion continues from an earlier long one, so that its input size is
-    unknown.
-    """
+    """Whether an expansion continues from an earlier long one, whose output size is unknown."""
     earlier = [*map(_as_link, chain_of(step.input))]
     deep = [each for each in earlier if isinstance(each, p.VariableExpand) and not each.is_short]
     return any(each.target in (step.source, step.target) and not each.into for each in deep)

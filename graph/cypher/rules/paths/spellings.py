@@ -123,9 +123,7 @@ class PathScope:
         return None
 
     def fold_of_condition(self, test: s.Expression) -> p.PathFold | None:
-        """Express an ``any()`` or IN test on the path as a maximum: 1 if an element passes, or
-        0.
-        """
+        """Express an ``any()`` or IN test as a maximum: 1 if a path element passes, or else 0."""
         match test:
             case s.Quantifier("any", name, source, each):
                 listed = self.list_of(s.ListComprehension(name, source, each, None))

@@ -207,9 +207,7 @@ def with_expressions(step: p.Plan, change: Callable[[s.Expression], s.Expression
 
 
 def carrying(readers: Sequence[p.Plan], kinds: dict[str, Kind]) -> list[p.Plan]:
-    """Make the steps pass on each of the new columns ``kinds``, up to the last step that reads
-    it.
-    """
+    """Make the steps pass on each new column in ``kinds``, up to the last step that reads it."""
     found: list[p.Plan] = []
     needed: set[str] = set()
     for step in reversed(readers):
