@@ -174,7 +174,7 @@ def _floats(column: list[Any], valid: npt.NDArray[np.bool_] | None) -> list[Any]
 def _plain(kind: ColumnKind) -> Callable[[list[Any], Any], list[Any] | None]:
     def write(column: list[Any], valid: npt.NDArray[np.bool_] | None) -> list[Any] | None:
         if valid is not None:
-            column = [value or 0 for value in column]
+            column = [0 if value is None else value for value in column]
         try:
             return [kind, _bits(valid), _data(kind, np.array(column, _DTYPES[kind]))]
         except OverflowError:

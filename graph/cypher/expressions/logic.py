@@ -81,7 +81,7 @@ def accepted_rows(vector: Vector) -> BoolArray:
         if wrong is None:
             return np.array([v is True or (type(v) is list and v != []) for v in values], np.bool_)
     elif not vector.null_mask().all():
-        wrong = boxed(vector)[0]
+        wrong = next(value for value in boxed(vector) if value is not None)
     else:
         return np.zeros(len(vector), dtype=np.bool_)
     raise CypherTypeError(f"Expected a boolean as the predicate, but got {wrong!r}.")

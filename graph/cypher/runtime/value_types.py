@@ -9,6 +9,7 @@ Sources: Neo4j's Cypher manual, "Types and their synonyms", "Type predicate expr
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any, Final
 
 from rayft.graph.cypher.syntax import TypeName, ValueType
@@ -126,7 +127,7 @@ def _union(types: set[TypeName]) -> ValueType:
         return _EMPTY
     null = TypeName("NULL")
     if null in types and len(types) > 1:
-        types = {TypeName(each.name, each.element) for each in types if each != null}
+        types = {replace(each, not_null=False) for each in types if each != null}
     kept = [each for each in types if not any(_covers(other, each) for other in types)]
     return ValueType(tuple(sorted(kept, key=_place)))
 
@@ -138,7 +139,7 @@ def _covers(list_type: TypeName, other: TypeName) -> bool:
     known = set(list_type.element.alternatives)
     return all(
         each in (_NOTHING, *known)
-        or TypeName(each.name, each.element) in known
+        or replace(each, not_null=False) in known
         or (each.element == _EMPTY and any(one.element is not None for one in known))
         for each in other.element.alternatives
     )

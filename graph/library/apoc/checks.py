@@ -86,7 +86,7 @@ def compress(data: str, config: dict[str, Any] | None) -> bytes:
 def decompress(data: Any, config: dict[str, Any] | None) -> str:
     window = _window(config)
     if window is None:
-        return bytes(data).decode()
+        return _decoded(bytes(data), config)
     unpacker = zlib.decompressobj(wbits=window)
     try:
         text = unpacker.decompress(bytes(data), _UNPACKED_BYTES_MAX)
@@ -94,7 +94,14 @@ def decompress(data: Any, config: dict[str, Any] | None) -> str:
         raise ValueError(f"the data is not compressed with this algorithm ({error}).") from error
     if unpacker.unconsumed_tail:
         raise ValueError(f"the text has more than {_UNPACKED_BYTES_MAX} bytes.")
-    return text.decode()
+    return _decoded(text, config)
+
+
+def _decoded(data: bytes, config: dict[str, Any] | None) -> str:
+    try:
+        return data.decode(str((config or {}).get("charset", "UTF-8")))
+    except (LookupError, ValueError):
+        return data.decode()  # 0.6.0 read UTF-8 whatever the charset, so that must keep working
 
 
 def _encoded(text: str, config: dict[str, Any] | None) -> bytes:

@@ -319,13 +319,18 @@ def _leaves(held: Map, prefix: str, delimiter: str) -> Iterable[tuple[str, Any]]
 )
 def unflatten(map: Map, delimiter: str | None) -> Map:
     found: dict[str, Any] = {}
+    owned: dict[int, Map] = {}  # the maps made here, by identity; only these may be changed
     for whole, value in map.items():
         *path, last = whole.split((delimiter or "").strip() or ".")
         level = found
         for key in path:
-            level = level.setdefault(key, {})
-            if not isinstance(level, dict):
+            inner = level.get(key, {})
+            if not isinstance(inner, dict):
                 raise ValueError(f"`{whole}` needs a map where there is another value.")
+            if id(inner) not in owned:
+                inner = level[key] = dict(inner)
+                owned[id(inner)] = inner
+            level = inner
         level[last] = value
     return found
 

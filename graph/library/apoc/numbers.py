@@ -258,6 +258,8 @@ def from_roman(text: str) -> int:
 
 
 def _of_float(compute: Callable[[float], float]) -> Callable[[float], float]:
+    """Wrap a function so that an overflow gives the infinity with the sign of the argument."""
+
     def safe(value: float) -> float:
         try:
             return compute(value)
@@ -267,6 +269,9 @@ def _of_float(compute: Callable[[float], float]) -> Callable[[float], float]:
             return math.nan
 
     return safe
+
+
+_cosh, _sinh, _exp = map(_of_float, (math.cosh, math.sinh, math.exp))
 
 
 def _tanh(value: float) -> float:
@@ -280,17 +285,19 @@ def _coth(value: float) -> float:
     if abs(value) > 20:
         return math.copysign(1.0, value)
     up, down = math.exp(value), math.exp(-value)
-    return (up + down) / (up - down) if value else math.nan
+    if up == down:
+        return 1 / value if value else math.nan
+    return (up + down) / (up - down)
 
 
 for _name, _compute, _text in (
-    ("cosh", math.cosh, "The hyperbolic cosine."),
+    ("cosh", lambda v: _cosh(abs(v)), "The hyperbolic cosine."),
     ("sinh", math.sinh, "The hyperbolic sine."),
     ("tanh", _tanh, "The hyperbolic tangent."),
     ("coth", _coth, "The hyperbolic cotangent."),
-    ("sech", lambda v: 1 / math.cosh(v), "The hyperbolic secant."),
-    ("csch", lambda v: 1 / math.sinh(v) if v else math.nan, "The hyperbolic cosecant."),
-    ("sigmoid", lambda v: 1 / (1 + math.exp(-v)), "The sigmoid: 1 / (1 + e^-x)."),
+    ("sech", lambda v: 1 / _cosh(abs(v)), "The hyperbolic secant."),
+    ("csch", lambda v: 1 / _sinh(v) if v else math.nan, "The hyperbolic cosecant."),
+    ("sigmoid", lambda v: 1 / (1 + _exp(-v)), "The sigmoid: 1 / (1 + e^-x)."),
     (
         "sigmoidPrime",
         lambda v: math.exp(-abs(v)) / (1 + math.exp(-abs(v))) ** 2,

@@ -553,8 +553,9 @@ def rename_label(call: Call, old: str, new: str, chosen: Any) -> Iterator[Any]:
     found = [NodeRef(id) for id, _ in _holding(call, call.changes.root, chosen, None, old)]
     for node in found:
         call.changes.add_labels(node, [new])
-    for node in found:
-        call.changes.remove_labels(node, [old])
+    if new != old:
+        for node in found:
+            call.changes.remove_labels(node, [old])
     yield _renamed(call, len(found), old)
 
 

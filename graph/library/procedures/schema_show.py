@@ -206,7 +206,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     """
     listed = {**procedures, "mg.procedures": _LISTING, "mg.functions": _FUNCTIONS}
     rows: Mapping[str, Callable[[GraphReads], Iterable[Row]]] = {
-        "indexes": lambda root: map(_index_row, _numbered(_listed(root))),
+        "indexes": _index_rows,
         "constraints": lambda root: map(_constraint_row, _numbered(root.constraints())),
         CONSTRAINTS_25: lambda root: map(_constraint_row_25, _numbered(root.constraints())),
         "procedures": lambda root: [_procedure_row(listed[name]) for name in sorted(listed)],
@@ -264,7 +264,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
 
 def shown_indexes(root: GraphReads) -> list[dict[str, Any]]:
     """The rows of SHOW INDEXES, by the names of their columns."""
-    rows = map(_index_row, _numbered(_listed(root)))
+    rows = _index_rows(root)
     return [dict(zip(SHOW_COLUMNS["indexes"], row, strict=True)) for row in rows]
 
 
@@ -351,8 +351,13 @@ def _numbered(infos: Iterable[Any]) -> list[tuple[int, Any]]:
 # indexes
 
 
-def _index_row(numbered: tuple[int, Index]) -> Row:
-    number, index = numbered
+def _index_rows(root: GraphReads) -> Iterator[Row]:
+    for number, index in _numbered(_listed(root)):
+        owner = index.info.constraint
+        yield _index_row(number, index, None if owner is None else root.schema.constraints[owner])
+
+
+def _index_row(number: int, index: Index, owner: ConstraintInfo | None) -> Row:
     info = index.info
     provider = _PROVIDERS.get(info.kind, "range-1.0")
     kind = {LABEL: "LOOKUP", UNIQUE: "RANGE"}.get(info.kind, info.kind.upper())
@@ -372,15 +377,12 @@ def _index_row(numbered: tuple[int, Index]) -> Row:
         None,
         {"indexConfig": dict(info.options), "indexProvider": provider},
         "",
-        _create_index(info, kind),
+        _create_index(info, kind) if owner is None else _create_constraint(owner),
     )
 
 
 def _create_index(info: IndexInfo, kind: str) -> str:
-    """A command that would make the index, or the constraint that owns it."""
-    if info.constraint is not None:
-        rule = ConstraintInfo(info.name, UNIQUE, info.entity, info.label, info.properties)
-        return _create_constraint(rule)
+    """A command that would make an index that no constraint owns."""
     name = quoted_name(info.name)
     if info.kind == LABEL:
         return f"CREATE {'' if info.entity == NODE else 'EDGE '}INDEX ON :{quoted_name(info.label)}"

@@ -255,9 +255,9 @@ class _LuceneParser:
         if self.kind == "fuzzy":
             edits = self._tilde(2)
             text = self._normalize(_plain(value))
-            if edits % 1:  # older Lucene syntax gives a similarity from 0 to 1 instead
+            if 0 < edits < 1:  # older Lucene syntax gives a similarity from 0 to 1 instead
                 edits = (1 - edits) * len(text)
-            return Fuzzy(field, text=text, edits=min(int(edits), 2))
+            return Fuzzy(field, text=text, edits=int(min(edits, 2)))
         if value.isalnum():
             return Words(field, text=value)
         wild = [match.start() for match in _PARTS.finditer(value) if match[2]]

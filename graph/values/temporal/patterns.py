@@ -168,8 +168,6 @@ class _PatternElement:
     text: str
     count: int = 0
     inner: tuple[_PatternElement, ...] | None = None
-    # Whether another numeric field follows without a separator, so that this one has a fixed width.
-    tight: bool = False
     # The width to which the field is left-padded with blanks: the number of p's before its letter.
     width: int = 0
 

@@ -62,6 +62,7 @@ def test_values_come_back(values: list[Any]) -> None:
         ([[1.5], None, []], ColumnKind.FLOATS, [[1.5], None, []]),
         ([[1.5], [2]], ColumnKind.VALUES, [[1.5], [2]]),
         ([1, 1.0], ColumnKind.VALUES, [1, 1.0]),
+        ([-0.0, None], ColumnKind.FLOAT, [-0.0, None]),
         ([Duration(days=1), Node(1, ("A",), {"x": 1}, "d")], ColumnKind.VALUES, None),
     ],
 )
