@@ -1,7 +1,8 @@
 """The static type of an expression: a kind of ``syntax/kinds.py``, which any value of it has.
 
-Any value may also be null. ``node``, ``relationship`` and ``path`` promise more than in the
-analysis: the entities are not deleted, so reading their properties cannot fail.
+The typing rules are those of ``analysis/type_rules.py``. This module adds two refinements, from
+which ``failures.py`` proves that an expression cannot fail: a ``size`` is an integer whose sums
+cannot overflow, and a ``node``, ``relationship`` or ``path`` is not deleted. Any value may be null.
 """
 
 from __future__ import annotations
@@ -10,13 +11,11 @@ from collections.abc import Mapping
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random, reads_structure
+from rayft.graph.cypher.analysis.type_rules import FIXED_KINDS, result_kind
 from rayft.graph.cypher.functions.signatures import signature_of
 from rayft.graph.cypher.syntax.kinds import (
     ANY,
-    BOOLEAN,
     ENTITIES,
-    LITERAL_KINDS,
-    MAP,
     NODE,
     NUMBERS,
     PATH,
@@ -51,60 +50,54 @@ COMPARISONS = frozenset(
     ("=", "<>", "<", "<=", ">", ">=", "IN", "STARTS_WITH", "ENDS_WITH", "CONTAINS")
 )
 JUNCTIONS = frozenset(("AND", "OR", "XOR"))
-_BOOLEAN_OPERATORS = COMPARISONS | JUNCTIONS | {"=~", "NOT", "TRY"}
 _SIZE_MAX = 1 << 16
-_FIXED_KINDS: dict[type, str] = {
-    **dict.fromkeys((s.Comparison, s.IsNormalized, s.IsNull, s.IsTyped, s.Quantifier), BOOLEAN),
-    **dict.fromkeys((s.ExistsSubquery, s.HasLabels, s.MatchesLabels, s.PatternPredicate), BOOLEAN),
-    **dict.fromkeys((s.CountStar, s.CountSubquery, s.PatternCount), "integer"),
-    **dict.fromkeys((s.MapLiteral, s.MapProjection), MAP),
-    **dict.fromkeys((s.CollectSubquery, s.ListLiteral), list_of(ANY)),
-    **dict.fromkeys((s.Parameter, s.Property), ANY),
-}
 
 
 def kind_of(value: s.Expression, types: Types) -> str:
     """The kind of an expression's value, if its evaluation succeeds."""
-    if fixed := _FIXED_KINDS.get(type(value)):
+    if fixed := FIXED_KINDS.get(type(value)):
         return fixed
-    match value:
-        case s.Variable(name):
-            return types.get(name, ANY)
-        case s.Literal(constant):
-            is_small = type(constant) is int and abs(constant) < _SIZE_MAX
-            return SIZE if is_small else LITERAL_KINDS.get(type(constant), ANY)
-        case s.Binary(operator) | s.Unary(operator) if operator in _BOOLEAN_OPERATORS:
-            return BOOLEAN
-        case s.Binary("+" | "-" | "*" as operator, left, right):
-            kinds = {kind_of(left, types), kind_of(right, types)}
-            if kinds == {SIZE} and operator != "*":
-                return SIZE
-            return ANY if kinds - NUMBERS else "float" if "float" in kinds else "integer"
-        case s.FunctionCall():
-            return _kind_of_call(value, types)
-    return _kind_from_list(value, types)
+    if isinstance(value, s.Variable):
+        return types.get(value.name, ANY)
+    operands = _operand_kinds(value, types)
+    return _refined(result_kind(value, operands), value, operands)
 
 
-def _kind_from_list(value: s.Expression, types: Types) -> str:
+def _operand_kinds(value: s.Expression, types: Types) -> list[str]:
+    """The operands for ``result_kind``. Those on which the planner does not rely are ``any``."""
     match value:
-        case s.Index(subject):
-            return element(kind_of(subject, types))
-        case s.Slice(subject):
-            return kind if is_list(kind := kind_of(subject, types)) else ANY
+        case s.Binary("+" | "-" | "*", left, right):
+            kinds = [kind_of(left, types), kind_of(right, types)]
+            return kinds if NUMBERS.issuperset(kinds) else [ANY, ANY]
+        case s.Binary():
+            return [ANY, ANY]
+        case s.Arithmetic():
+            return [ANY] * len(value.operands)
+        case s.FunctionCall(_, arguments):
+            return [kind_of(argument, types) for argument in arguments]
+        case s.Index(subject) | s.Slice(subject):
+            kind = kind_of(subject, types)
+            return [kind if is_list(kind) else ANY]
         case s.ListComprehension(name, _, _, projection):
-            return list_of(kind_of(projection or s.Variable(name), with_element(types, value)))
+            return [kind_of(projection or s.Variable(name), with_element(types, value))]
         case s.PatternComprehension(pattern, _, projection):
-            return list_of(kind_of(projection, with_patterns(types, (pattern,))))
-    return ANY
+            return [kind_of(projection, with_patterns(types, (pattern,)))]
+    return [ANY]
 
 
-def _kind_of_call(value: s.FunctionCall, types: Types) -> str:
-    signature = signature_of(value.name)
-    kinds = [kind_of(argument, types) for argument in value.arguments]
-    result = signature.result_of(kinds)
-    if signature.is_total_for(kinds):
-        return result.replace("integer", SIZE) if signature.is_size else result
-    return ANY if result.endswith((*ENTITIES, PATH)) else result  # an entity may be deleted
+def _refined(kind: str, value: s.Expression, operands: list[str]) -> str:
+    """Narrow a small integer to ``size``, and widen an entity that may be deleted to ``any``."""
+    match value:
+        case s.Literal(constant) if type(constant) is int and abs(constant) < _SIZE_MAX:
+            return SIZE
+        case s.Binary("+" | "-") if operands == [SIZE, SIZE]:
+            return SIZE
+        case s.FunctionCall(name):
+            signature = signature_of(name)
+            if signature.is_total_for(operands):
+                return kind.replace("integer", SIZE) if signature.is_size else kind
+            return ANY if kind.endswith((*ENTITIES, PATH)) else kind
+    return kind
 
 
 def with_element(types: Types, iteration: s.ListComprehension | s.Quantifier) -> Types:

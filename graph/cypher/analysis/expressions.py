@@ -1,7 +1,8 @@
 """Checks of expressions: variables, kinds, calls, and where aggregates and patterns may stand.
 
 ``kind_of`` walks an expression once. It refuses definite type errors, and returns the static kind
-of the value. On the way it notes parameters and whether it met an aggregate.
+of the value. On the way it notes parameters and whether it met an aggregate. The check of each
+expression returns the kinds of its operands if ``type_rules.py`` needs them for the result's kind.
 
 Aggregates: ``aggregation`` says what an aggregate would be at this place: allowed, misplaced
 (WHERE, SET, the body of a comprehension ...) or nested in another. What may stand beside them is
@@ -17,6 +18,7 @@ from typing import Any, Final
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import Base, Scope
+from rayft.graph.cypher.analysis.type_rules import VALUE_OPERATORS, operator_kind, result_kind
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.functions.signatures import signature_of
 from rayft.graph.cypher.parser.did_you_mean import nearest
@@ -29,12 +31,9 @@ from rayft.graph.cypher.syntax.kinds import (
     NOT_ARITHMETIC,
     NULL,
     WITH_PROPERTIES,
-    common,
     element,
     family,
-    is_list,
     is_one_of,
-    list_of,
     shown,
 )
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms, mentioned
@@ -67,7 +66,6 @@ _TIMES: Final = {
     **dict.fromkeys("%^", _INSTANT | {"duration"}),
 }
 _LOGICAL: Final = frozenset({"AND", "OR", "XOR"})
-_ARITHMETIC: Final = frozenset({"+", "-", "*", "/", "%", "^"})
 _NUMBERS: Final = frozenset({"float", "integer"})
 _NOT_TO_DATES: Final = _NUMBERS | {"temporal"}
 # Functions in other namespaces, such as ``apoc``, need the privilege EXECUTE FUNCTION.
@@ -128,8 +126,9 @@ class ExpressionAnalysis(Base):
         check = _CHECKS.get(type(expression))
         assert check is not None, f"no check for {type(expression).__name__}"
         if predicate and type(expression) is syntax.PatternPredicate:
-            return self._pattern_predicate(expression, scope, True)
-        return check(self, expression, scope)
+            self._pattern_predicate(expression, scope, True)
+            return result_kind(expression, ())
+        return result_kind(expression, check(self, expression, scope) or ())
 
     def condition(self, expression: Expression | None, scope: Scope) -> None:
         """Check the predicate of a WHERE."""
@@ -149,24 +148,24 @@ class ExpressionAnalysis(Base):
 
     # ------------------------------------------------------------------ leaves
 
-    def _literal(self, expression: syntax.Literal, scope: Scope) -> str:
-        return LITERAL_KINDS[type(expression.value)]
+    def _leaf(self, expression: syntax.Literal | syntax.CaseSubject, scope: Scope) -> None:
+        """A literal or the subject of a CASE is always valid."""
 
-    def _parameter(self, expression: syntax.Parameter, scope: Scope) -> str:
+    def _parameter(self, expression: syntax.Parameter, scope: Scope) -> list[str]:
         self.parameters.add(expression.name)
         if expression.name in self.literals:
-            return LITERAL_KINDS[type(self.literals[expression.name])]
-        return ANY
+            return [LITERAL_KINDS[type(self.literals[expression.name])]]
+        return [ANY]
 
-    def _variable(self, expression: syntax.Variable, scope: Scope) -> str:
+    def _variable(self, expression: syntax.Variable, scope: Scope) -> list[str]:
         kind = scope.get(expression.name)
         if kind is None:
             self.undefined(expression.name, expression.position, scope)
-        return kind
+        return [kind]
 
     # ------------------------------------------------------------------ parts and collections
 
-    def _property(self, expression: syntax.Property, scope: Scope) -> str:
+    def _property(self, expression: syntax.Property, scope: Scope) -> None:
         kind = self.kind_of(expression.subject, scope)
         if not is_one_of(kind, WITH_PROPERTIES):
             self.mismatch(
@@ -176,9 +175,8 @@ class ExpressionAnalysis(Base):
             )
         if kind == "node" or kind == "relationship":
             self.remark("key", expression.key, expression.position)
-        return ANY
 
-    def _index(self, expression: syntax.Index, scope: Scope) -> str:
+    def _index(self, expression: syntax.Index, scope: Scope) -> list[str]:
         kind = self.kind_of(expression.subject, scope)
         index = self.kind_of(expression.index, scope)
         if family(kind) == "list" and not is_one_of(index, _INDEX):
@@ -188,9 +186,9 @@ class ExpressionAnalysis(Base):
         if kind in _NOT_INDEXABLE:
             wanted = "List, Map, Node or Relationship"
             self.mismatch(expression.subject, kind, wanted)
-        return element(kind)
+        return [kind]
 
-    def _slice(self, expression: syntax.Slice, scope: Scope) -> str:
+    def _slice(self, expression: syntax.Slice, scope: Scope) -> list[str]:
         kind = self.kind_of(expression.subject, scope)
         for end in (expression.start, expression.stop):
             if end is not None:
@@ -199,22 +197,16 @@ class ExpressionAnalysis(Base):
                     self.mismatch(end, found, "a number")
         if not is_one_of(kind, _LISTS):
             self.mismatch(expression.subject, kind, "List")
-        return kind
+        return [kind]
 
-    def _list(self, expression: syntax.ListLiteral, scope: Scope) -> str:
-        if not expression.items:
-            return list_of(NULL)
-        kind = NULL
-        for item in expression.items:
-            kind = common(kind, self.kind_of(item, scope))
-        return list_of(kind)
+    def _list(self, expression: syntax.ListLiteral, scope: Scope) -> list[str]:
+        return [self.kind_of(item, scope) for item in expression.items]
 
-    def _map(self, expression: syntax.MapLiteral, scope: Scope) -> str:
+    def _map(self, expression: syntax.MapLiteral, scope: Scope) -> None:
         for _, value in expression.items:
             self.kind_of(value, scope)
-        return "map"
 
-    def _map_projection(self, expression: syntax.MapProjection, scope: Scope) -> str:
+    def _map_projection(self, expression: syntax.MapProjection, scope: Scope) -> None:
         kind = self.kind_of(expression.subject, scope)
         if not is_one_of(kind, WITH_PROPERTIES):
             self.mismatch(expression.subject, kind, "Map, Node or Relationship")
@@ -223,24 +215,21 @@ class ExpressionAnalysis(Base):
                 self.kind_of(value, scope)
             elif name != "*" and (kind == "node" or kind == "relationship"):
                 self.remark("key", name, expression.position)
-        return "map"
 
-    def _has_labels(self, expression: syntax.HasLabels, scope: Scope) -> str:
+    def _has_labels(self, expression: syntax.HasLabels, scope: Scope) -> None:
         kind = self.kind_of(expression.subject, scope)
         if not is_one_of(kind, frozenset({"node", "relationship"})):
             self.mismatch(expression.subject, kind, "Node or Relationship")
         for name in expression.labels:
             self.remark_on_name(kind, name, expression.position)
-        return "boolean"
 
-    def _matches_labels(self, expression: syntax.MatchesLabels, scope: Scope) -> str:
+    def _matches_labels(self, expression: syntax.MatchesLabels, scope: Scope) -> None:
         kind = self.kind_of(expression.subject, scope)
         if not is_one_of(kind, frozenset({"node", "relationship"})):
             self.mismatch(expression.subject, kind, "Node or Relationship")
         self.label_term(expression.test, scope)
         for name, position in mentioned(expression.test):
             self.remark_on_name(kind, name, position)
-        return "boolean"
 
     def label_term(self, term: syntax.LabelTerm, scope: Scope) -> None:
         """Check the expressions in a label expression."""
@@ -260,38 +249,38 @@ class ExpressionAnalysis(Base):
         if not is_one_of(kind, _BOOLEAN):
             self.mismatch(expression, kind, f"Boolean for {what}")
 
-    def _unary(self, expression: syntax.Unary, scope: Scope) -> str:
+    def _unary(self, expression: syntax.Unary, scope: Scope) -> list[str]:
         if expression.operator == "NOT":
             self._boolean(expression.operand, scope, "NOT")
-            return "boolean"
+            return []
         kind = self.kind_of(expression.operand, scope)
         if family(kind) in NOT_ARITHMETIC or kind == "temporal":
             self.mismatch(expression.operand, kind, f"a number for {expression.operator}")
-        return kind
+        return [kind]
 
-    def _binary(self, expression: syntax.Binary, scope: Scope) -> str:
+    def _binary(self, expression: syntax.Binary, scope: Scope) -> list[str]:
         operator = expression.operator
         if operator in _LOGICAL:
             self._boolean(expression.left, scope, operator)
             self._boolean(expression.right, scope, operator)
-            return "boolean"
+            return []
         left = self.kind_of(expression.left, scope)
         right = self.kind_of(expression.right, scope)
-        if operator in _ARITHMETIC or operator == "||":
-            return self._calculated(operator, (expression.left, left), (expression.right, right))
+        if operator in VALUE_OPERATORS:
+            self._check_operands(operator, (expression.left, left), (expression.right, right))
         if operator == "IN" and not is_one_of(right, _LISTS):
             self.mismatch(expression.right, right, "List for IN")
         if operator == "=~" and not is_one_of(right, _STRING):
             self.mismatch(expression.right, right, "String for =~")
-        return "boolean"
+        return [left, right]
 
-    def _calculated(self, operator: str, *operands: tuple[Expression, str]) -> str:
-        """The result kind of an arithmetic operation. ``operands`` has both, with their kinds."""
+    def _check_operands(self, operator: str, *operands: tuple[Expression, str]) -> None:
+        """Check arithmetic or a concatenation. ``operands`` has both, with their kinds."""
         (_, left), (_, right) = operands
         if operator == "+":
             if left != ANY and right != ANY:
                 self._check_sum(operands)
-            return _sum_kind(left, right)
+            return
         for operand, kind in operands:
             if operator == "||" and not is_one_of(kind, _JOINED):
                 self.mismatch(operand, kind, "String or List for ||")
@@ -309,9 +298,6 @@ class ExpressionAnalysis(Base):
             self.mismatch(operands[1][0], right, "a number for -")
         if operator == "||" and {family(left), family(right)} == _JOINED:
             self.mismatch(operands[1][0], right, f"{family(left).capitalize()} for ||")
-        if operator == "||":
-            return _sum_kind(left, right) if family(left) == family(right) else ANY
-        return _number_kind(operator, left, right)
 
     def _check_sum(self, operands: tuple[tuple[Expression, str], ...]) -> None:
         """Refuse a sum of incompatible kinds, such as ``1 + true``. A list accepts any kind."""
@@ -328,52 +314,43 @@ class ExpressionAnalysis(Base):
             if kind in _NOT_ADDED or (kind == "temporal" and other in _NOT_TO_DATES):
                 self.mismatch(operand, kind, "a number, String or List for +")
 
-    def _arithmetic(self, expression: syntax.Arithmetic, scope: Scope) -> str:
+    def _arithmetic(self, expression: syntax.Arithmetic, scope: Scope) -> list[str]:
         first, *others = expression.operands
         kind = self.kind_of(first, scope)
+        kinds = [kind]
         for operator, other in zip(expression.operators, others, strict=True):
-            kind = self._calculated(operator, (first, kind), (other, self.kind_of(other, scope)))
-        return kind
+            kinds.append(self.kind_of(other, scope))
+            self._check_operands(operator, (first, kind), (other, kinds[-1]))
+            kind = operator_kind(operator, kind, kinds[-1])
+        return kinds
 
-    def _comparison(self, expression: syntax.Comparison, scope: Scope) -> str:
+    def _comparison(self, expression: syntax.Comparison, scope: Scope) -> None:
         for operand in expression.operands:
             self.kind_of(operand, scope)
-        return "boolean"
 
-    def _is_null(self, expression: syntax.IsNull, scope: Scope) -> str:
+    def _value_test(
+        self, expression: syntax.IsNormalized | syntax.IsNull | syntax.IsTyped, scope: Scope
+    ) -> None:
         self.kind_of(expression.operand, scope)
-        return "boolean"
 
-    def _is_normalized(self, expression: syntax.IsNormalized, scope: Scope) -> str:
-        self.kind_of(expression.operand, scope)
-        return "boolean"
-
-    def _is_typed(self, expression: syntax.IsTyped, scope: Scope) -> str:
-        self.kind_of(expression.operand, scope)
-        return "boolean"
-
-    def _case_subject(self, expression: syntax.CaseSubject, scope: Scope) -> str:
-        return ANY
-
-    def _case(self, expression: syntax.Case, scope: Scope) -> str:
+    def _case(self, expression: syntax.Case, scope: Scope) -> list[str]:
         if expression.subject is not None:
             self.kind_of(expression.subject, scope)
-        kind = NULL
+        kinds: list[str] = []
         for condition, value in expression.branches:
             if expression.subject is None or expression.tests:
                 self._boolean(condition, scope, "WHEN")
             else:
                 self.kind_of(condition, scope)
-            kind = common(kind, self.kind_of(value, scope))
+            kinds.append(self.kind_of(value, scope))
         if expression.otherwise is not None:
-            kind = common(kind, self.kind_of(expression.otherwise, scope))
-        return kind
+            kinds.append(self.kind_of(expression.otherwise, scope))
+        return kinds
 
     # ------------------------------------------------------------------ calls
 
-    def _count_star(self, expression: syntax.CountStar, scope: Scope) -> str:
+    def _count_star(self, expression: syntax.CountStar, scope: Scope) -> None:
         self._enter_aggregate("count", expression.position)
-        return "integer"
 
     def _enter_aggregate(self, name: str, position: int) -> None:
         if self.aggregation is not AggregateContext.ALLOWED:
@@ -386,7 +363,7 @@ class ExpressionAnalysis(Base):
             )
         self.aggregates = True
 
-    def _call(self, expression: syntax.FunctionCall, scope: Scope) -> str:
+    def _call(self, expression: syntax.FunctionCall, scope: Scope) -> list[str]:
         namespace, dot, _ = expression.name.partition(".")
         if dot and namespace.lower() not in _CYPHER_NAMESPACES and not namespace.startswith("@"):
             self.library_functions.add(expression.name)
@@ -429,7 +406,7 @@ class ExpressionAnalysis(Base):
                 wanted = " or ".join(shown(kind) for kind in sorted(signature.first))
                 given = STORED if stored else kinds[0]
                 self.mismatch(expression.arguments[0], given, f"{wanted} for {name}(...)")
-        return signature.result_of(kinds)
+        return kinds
 
     def is_stored(self, expression: Expression, scope: Scope) -> bool:
         """Whether a value is a property of a node or relationship."""
@@ -524,36 +501,34 @@ class ExpressionAnalysis(Base):
             self.mismatch(expression, kind, "List")
         return element(kind)
 
-    def _list_comprehension(self, expression: syntax.ListComprehension, scope: Scope) -> str:
+    def _list_comprehension(self, expression: syntax.ListComprehension, scope: Scope) -> list[str]:
         kind = self._source(expression.source, scope)
         names = {expression.variable: kind}
         projected = self._bodies(names, scope, expression.predicate, expression.projection)
-        return list_of(kind if expression.projection is None else projected)
+        return [kind if expression.projection is None else projected]
 
-    def _quantifier(self, expression: syntax.Quantifier, scope: Scope) -> str:
+    def _quantifier(self, expression: syntax.Quantifier, scope: Scope) -> None:
         kind = self._source(expression.source, scope)
         self._bodies({expression.variable: kind}, scope, expression.predicate, None)
-        return "boolean"
 
-    def _reduce(self, expression: syntax.Reduce, scope: Scope) -> str:
+    def _reduce(self, expression: syntax.Reduce, scope: Scope) -> None:
         self.kind_of(expression.initial, scope)
         kind = self._source(expression.source, scope)
         # The accumulator may change its kind with each step, so nothing is known of it.
         names = {expression.accumulator: ANY, expression.variable: kind}
         self._bodies(names, scope, None, expression.body)
-        return ANY
 
     # ------------------------------------------------------------------ patterns
 
-    def _bare_pattern(self, expression: syntax.PatternPredicate, scope: Scope) -> str:
-        return self._pattern_predicate(expression, scope, False)
+    def _bare_pattern(self, expression: syntax.PatternPredicate, scope: Scope) -> None:
+        self._pattern_predicate(expression, scope, False)
 
     def _pattern_predicate(
         self, expression: syntax.PatternPredicate, scope: Scope, predicate: bool
-    ) -> str:
+    ) -> None:
         if expression.form == "subquery":
             self._pattern_subquery(expression, scope)
-            return "boolean"
+            return
         if expression.form == "pattern" and not predicate:
             self.fail(
                 "UnexpectedSyntax",
@@ -563,20 +538,20 @@ class ExpressionAnalysis(Base):
             )
         for pattern in expression.patterns:
             self.check_bound_pattern(pattern, scope)
-        return "boolean"
 
     def _pattern_subquery(
         self, expression: syntax.PatternPredicate | syntax.PatternCount, scope: Scope
-    ) -> str:
+    ) -> None:
         before = self.aggregation
         self.aggregation = AggregateContext.MISPLACED
         inner = self.merged(scope)
         self.bind_subquery_patterns(expression.patterns, inner)
         self.condition(expression.where, inner)
         self.aggregation = before
-        return "integer"
 
-    def _pattern_comprehension(self, expression: syntax.PatternComprehension, scope: Scope) -> str:
+    def _pattern_comprehension(
+        self, expression: syntax.PatternComprehension, scope: Scope
+    ) -> list[str]:
         if expression.pattern.variable == SHORTEST_VALUE:
             self.remark_on_search(expression.pattern)
             for node in expression.pattern.nodes:
@@ -592,18 +567,15 @@ class ExpressionAnalysis(Base):
         self.bind_subquery_patterns((expression.pattern,), inner)
         self.aggregation = before
         self._body(expression.predicate, inner, True)
-        return list_of(self._body(expression.projection, inner))
+        return [self._body(expression.projection, inner)]
 
-    def _exists_subquery(self, expression: syntax.ExistsSubquery, scope: Scope) -> str:
+    def _subquery_body(
+        self, expression: syntax.CountSubquery | syntax.ExistsSubquery, scope: Scope
+    ) -> None:
         self.check_subquery(expression.query, scope)
-        return "boolean"
 
-    def _count_subquery(self, expression: syntax.CountSubquery, scope: Scope) -> str:
-        self.check_subquery(expression.query, scope)
-        return "integer"
-
-    def _collect_subquery(self, expression: syntax.CollectSubquery, scope: Scope) -> str:
-        return list_of(self.check_collect(expression.query, scope, expression.position))
+    def _collect_subquery(self, expression: syntax.CollectSubquery, scope: Scope) -> list[str]:
+        return [self.check_collect(expression.query, scope, expression.position)]
 
     # ------------------------------------------------------------------ errors
 
@@ -630,52 +602,25 @@ def is_volatile_builtin(name: str) -> bool:
     return function is not None and function.volatile
 
 
-def _sum_kind(left: str, right: str) -> str:
-    """The kind of ``left + right``: addition, concatenation, or appending to a list."""
-    if is_list(left) and is_list(right):
-        return common(left, right)
-    if is_list(left) or is_list(right):
-        return list_of(ANY)
-    if left in _NUMBERS and right in _NUMBERS:
-        return _number_kind("+", left, right)
-    if {left, right} in ({"duration"}, {"duration", "temporal"}):
-        return left if right == "duration" else right
-    if left == right and left in ("string", "map"):
-        return left
-    return ANY
-
-
-def _number_kind(operator: str, left: str, right: str) -> str:
-    if operator == "-" and right == "duration" and left in ("duration", "temporal"):
-        return left
-    if operator == "-" and left == right == "temporal":
-        return "duration"
-    if operator in "*/" and {left, right} in ({"duration", "float"}, {"duration", "integer"}):
-        return "duration"
-    if left not in _NUMBERS or right not in _NUMBERS:
-        return ANY
-    return "float" if operator == "^" or "float" in (left, right) else "integer"
-
-
-_CHECKS: Final[dict[type, Callable[[ExpressionAnalysis, Any, Scope], str]]] = {
+_CHECKS: Final[dict[type, Callable[[ExpressionAnalysis, Any, Scope], list[str] | None]]] = {
     syntax.Binary: ExpressionAnalysis._binary,
     syntax.Case: ExpressionAnalysis._case,
-    syntax.CaseSubject: ExpressionAnalysis._case_subject,
+    syntax.CaseSubject: ExpressionAnalysis._leaf,
     syntax.CollectSubquery: ExpressionAnalysis._collect_subquery,
     syntax.Arithmetic: ExpressionAnalysis._arithmetic,
     syntax.Comparison: ExpressionAnalysis._comparison,
     syntax.CountStar: ExpressionAnalysis._count_star,
-    syntax.CountSubquery: ExpressionAnalysis._count_subquery,
-    syntax.ExistsSubquery: ExpressionAnalysis._exists_subquery,
+    syntax.CountSubquery: ExpressionAnalysis._subquery_body,
+    syntax.ExistsSubquery: ExpressionAnalysis._subquery_body,
     syntax.FunctionCall: ExpressionAnalysis._call,
     syntax.HasLabels: ExpressionAnalysis._has_labels,
     syntax.Index: ExpressionAnalysis._index,
-    syntax.IsNormalized: ExpressionAnalysis._is_normalized,
-    syntax.IsNull: ExpressionAnalysis._is_null,
-    syntax.IsTyped: ExpressionAnalysis._is_typed,
+    syntax.IsNormalized: ExpressionAnalysis._value_test,
+    syntax.IsNull: ExpressionAnalysis._value_test,
+    syntax.IsTyped: ExpressionAnalysis._value_test,
     syntax.ListComprehension: ExpressionAnalysis._list_comprehension,
     syntax.ListLiteral: ExpressionAnalysis._list,
-    syntax.Literal: ExpressionAnalysis._literal,
+    syntax.Literal: ExpressionAnalysis._leaf,
     syntax.MapLiteral: ExpressionAnalysis._map,
     syntax.MapProjection: ExpressionAnalysis._map_projection,
     syntax.MatchesLabels: ExpressionAnalysis._matches_labels,
