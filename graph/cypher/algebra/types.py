@@ -1,4 +1,4 @@
-"""The static type of an expression: a kind of ``syntax/kinds.py``, which any value of it has.
+"""Infers the static type of an expression, as one of the kinds in ``syntax/kinds.py``.
 
 The typing rules are those of ``analysis/type_rules.py``. This module adds two refinements, from
 which ``failures.py`` proves that an expression cannot fail: a ``size`` is an integer whose sums
@@ -108,13 +108,13 @@ def with_element(types: Types, iteration: s.ListComprehension | s.Quantifier) ->
 
 
 def with_patterns(types: Types, patterns: tuple[s.PathPattern, ...]) -> Types:
-    """The types, and those of the variables that some patterns introduce."""
+    """Return ``types`` extended by the variables that the patterns introduce."""
     own = pattern_types(patterns)
     return types if own.keys() <= types.keys() else {**own, **types}
 
 
 def pattern_types(patterns: tuple[s.PathPattern, ...]) -> dict[str, str]:
-    """The variables of some patterns, with the types that their places give them."""
+    """Map each variable of the patterns to its kind, such as node, relationship or path."""
     found: dict[str | None, str] = {}
     for path in patterns:
         found[path.variable] = PATH

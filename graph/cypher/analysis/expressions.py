@@ -4,9 +4,9 @@
 of the value. On the way it notes parameters and whether it met an aggregate. The check of each
 expression returns the kinds of its operands if ``type_rules.py`` needs them for the result's kind.
 
-Aggregates: ``aggregation`` says what an aggregate would be at this place: allowed, misplaced
-(WHERE, SET, the body of a comprehension ...) or nested in another. What may stand beside them is
-checked in ``projections.py``.
+The attribute ``aggregation`` says whether an aggregate at the current position is allowed,
+misplaced (in WHERE, SET or the body of a comprehension), or nested in another aggregate.
+``projections.py`` checks which expressions may be combined with an aggregate.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from rayft.graph.cypher.syntax.trees import AGGREGATES
 __all__ = ["AggregateContext", "ExpressionAnalysis"]
 
 _BOOLEAN: Final = frozenset({"boolean"})
-_PREDICATES: Final = frozenset({"boolean", "list"})  # a list holds if it has elements
+_PREDICATES: Final = frozenset({"boolean", "list"})  # a non-empty list counts as true
 _LISTS: Final = frozenset({"list"})
 _NAMES: Final = frozenset({"list", "string"})
 _INDEX: Final = frozenset({"integer"})
@@ -59,7 +59,7 @@ _WITH_TEXT: Final = frozenset({"boolean", "point"})
 # The name of a property's kind in error messages, and the kinds that no property can hold.
 STORED: Final = "value of a property"
 _NOT_STORED: Final = frozenset({"node", "path", "relationship"})
-# Further kinds that some operators refuse.
+# ``_TIMES`` maps each multiplicative operator to the temporal kinds that it refuses.
 _INSTANT: Final = frozenset({"temporal"})
 _TIMES: Final = {
     **dict.fromkeys("*/", _INSTANT),
@@ -370,7 +370,8 @@ class ExpressionAnalysis(Base):
         name, position = expression.name, expression.position
         if name.startswith(CATALOG_FUNCTIONS):
             self.uses_gds = True
-            if name == PROJECT:  # it has the effect of the procedure of that name
+            # Record this function as a call of the procedure, which has the same effect.
+            if name == PROJECT:
                 self.called.add(name)
         if name in AGGREGATES:
             self._enter_aggregate(name, position)
@@ -380,7 +381,8 @@ class ExpressionAnalysis(Base):
             self.aggregation = AggregateContext.ALLOWED
         else:
             self._check_function(expression)
-            if name == "id" and position >= 0:  # SEARCH adds a call that nobody wrote
+            # A call without a position was generated for SEARCH, and gets no remark.
+            if name == "id" and position >= 0:
                 self.remark("id", "", position)
             kinds = [self.kind_of(argument, scope) for argument in expression.arguments]
         signature = signature_of(name)
@@ -463,10 +465,10 @@ class ExpressionAnalysis(Base):
         predicate: Expression | None,
         body: Expression | None,
     ) -> str:
-        """The kind of ``body`` where the variables ``names`` are bound as well.
+        """Check a predicate and a body with the local variables ``names``. Return the body's kind.
 
-        They are put into ``scope`` and taken out again: copying it for each of many small
-        comprehensions would cost more than everything else.
+        The variables are added to ``scope`` temporarily. Copying the scope for each of many small
+        comprehensions would dominate the cost of the analysis.
         """
         hidden = {name: scope[name] for name in names if name in scope}
         scope.update(names)
