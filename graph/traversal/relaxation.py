@@ -30,7 +30,8 @@ __all__ = ["PathTest", "Relaxation", "grown"]
 PathTest = Callable[[SearchTree, IntArray, IntArray, IntArray], BoolArray]
 _Number = TypeVar("_Number", np.int64, np.float64)
 
-# A round that need not take all waiting labels takes a third of them, and at least this many.
+# Unless the search proceeds by path length, each round extends only the cheapest third of the
+# queued paths (labels), but at least this many.
 _ROUND_LABELS_MIN = 512
 _LABEL_BYTES = 64
 _NODE, _NUMBER, _PARENT, _RELATIONSHIP, _DEPTH = range(5)

@@ -48,9 +48,9 @@ class _Moved(MovedHead):
 
 
 def describe(context: RequestContext) -> Reply:
-    """The reply with which a reader declines a later statement of a transaction.
+    """Build the DECLINED reply, with the state that a server needs to continue the transaction.
 
-    ``rows`` is the number of results that stay open in the reader.
+    The reply's field ``rows`` is the number of results that stay open in the reader.
     """
     transaction = context.transaction
     assert transaction is not None and transaction.view is not None, "it has begun"

@@ -6,11 +6,10 @@ answered. After the loss of a leader the gateway asks the next one: an id that i
 leader has committed an entry of its own term was not committed and never will be (Raft
 dissertation, 6.3).
 
-*By idempotency keys.* A client may give its transaction a key, called its name here, and ask what
-became of it at any later time, over any connection. Here an absent name does not yet say "never",
-because the transaction may still be on its way; so the question settles it: the leader puts a
-tombstone through the log, and a transaction of that name that comes after it is refused. A name
-that was committed is not executed a second time.
+*By idempotency keys.* A client may give its transaction a key (``name`` in this module), and ask
+for the outcome later, over any connection. If the key is absent, the transaction may still be in
+flight. So the leader commits a tombstone for the key before it answers, and refuses a transaction
+that arrives with that key afterwards. A transaction whose key was committed does not run again.
 
 Both tables are bounded by rules that depend only on the log, so all servers evict the same entries.
 An evicted outcome is reported as unknown, never as "not committed".

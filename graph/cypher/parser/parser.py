@@ -681,10 +681,10 @@ class Parser(ExpressionParser):
         return tuple(found)
 
     def _enter(self) -> int:
-        """Begin reading clauses inside a clause, and return what ``_leave`` needs.
+        """Begin parsing nested clauses, and return the previous ``floor`` for ``_leave``.
 
-        The height of each expression is checked separately, unless the clauses are themselves
-        inside an expression.
+        Each expression in them gets its own check against the nesting limit. If the clauses are
+        inside an expression, as in ``EXISTS { }``, the check of that outer expression covers them.
         """
         floor = self.floor
         apart = self.depth == floor

@@ -115,7 +115,7 @@ class Branching:
     def execute(
         self, context: RequestContext, change: BranchChange, given: Circumstances, prepared: object
     ) -> None:
-        """Propose a statement's result, or answer it. Raises ``GraphError``."""
+        """Run a branch command, and propose its change, if any, to Raft. Raises ``GraphError``."""
         replica, request = self._replica, context.request
         directory = replica.databases.directory
         formats.require(formats.DATABASES, replica.format, "A branch")

@@ -28,8 +28,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["SelectPathsOperator", "path_count"]
 
-# The automaton is used for a row once the depth limit has cut off more than ``_ROW_TRAILS_MAX`` of
-# its trails, or more than the row's share of ``_TRAILS_MAX``.
+# When too many of an input row's trails reach the depth limit, an automaton looks for the row's
+# shortest walk. These are the thresholds for one row, and for all unfinished rows in equal shares.
 _ROW_TRAILS_MAX = 512
 _TRAILS_MAX = 1 << 18
 # A row with more than ``_ALONE_FACTOR * _ROW_TRAILS_MAX`` cut-off trails is searched separately,

@@ -35,7 +35,7 @@ def read_use(parser: Parser) -> None:
     if name.lower() == "graph.byname" and following == "(":
         parser.error("USE graph.byName() needs a composite database: leave USE out here", at=at)
     if name.lower() == "graph.byelementid" and parser.accept("("):
-        parser.climb(1)  # the statement stays in the database of its session
+        parser.climb(1)  # parse and ignore the argument: the session's database is used
         parser.expect(")")
     elif parser.uses is not None and (following == "{" or following in ANY_NAMES):
         parser.uses[parser.starts[begin], parser.ends[parser.at - 1]] = name.lower()

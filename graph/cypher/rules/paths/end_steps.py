@@ -1,8 +1,8 @@
 """If a statement reads only the first or the last step of a path, that step is matched by itself.
 
-``(a)-[r*]->(b)`` with ``last(r)`` becomes ``(a)-[*0..]->()-[e]->(b)`` with ``e``. Nobody then reads
-the rest of the path, so it need not be listed. If only the length of each path is read, the
-listing gives that in place of the relationships.
+``(a)-[r*]->(b)`` with ``last(r)`` becomes ``(a)-[*0..]->()-[e]->(b)`` with ``e``. The rest of the
+path is then unused, and need not be enumerated. If a statement reads only the length of each path,
+the expansion outputs the length instead of the list of relationships.
 """
 
 from __future__ import annotations
