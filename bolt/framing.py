@@ -39,7 +39,8 @@ def frame_parts(parts: Sequence[bytes]) -> bytes:
         return b"".join([left.to_bytes(2, "big"), *parts, _END])
     pieces: list[bytes | memoryview] = []
     room = 0  # the free bytes in the current chunk
-    for rest in map(memoryview, parts):
+    for part in parts:
+        rest = memoryview(part)
         while rest:
             if not room:
                 room = min(left, CHUNK_BYTES_MAX)

@@ -56,7 +56,7 @@ def _by_peeling(subgraph: Subgraph, budget: SearchBudget) -> IntArray | None:
         or 4 * _ELEMENT_BYTES * rest.size > budget.left_bytes
     ):
         return None
-    numbers = (~is_entered).cumsum(dtype=np.int64) - 1
+    numbers: IntArray = (~is_entered).cumsum(dtype=np.int64) - 1
     numbers[is_entered] = len(numbers) - len(rest.nodes) + strong_components(rest, budget)
     return numbers
 

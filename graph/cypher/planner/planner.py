@@ -159,7 +159,7 @@ def _by_length(
     return p.Union(tuple(parts), tuple(kept), rows=plan.rows), kept
 
 
-def _distinct_reads(readers: list[logical.LogicalOperator]) -> Names:
+def _distinct_reads(readers: Sequence[logical.LogicalOperator]) -> Names:
     """The variables that the next operators read, if these ignore duplicate rows; else none."""
     match readers:
         case [logical.Deduplication() as first, *_]:

@@ -44,7 +44,7 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
     ascending = np.ascontiguousarray(numbers) if order is None else numbers[order]
     if checksums is not None and order is not None:
         checksums = checksums[order]
-    matrix, form, start = None, None, 0
+    matrix, form, start = None, "", 0
     for piece in _pieces(heap, ascending, checksums):
         if piece is None:
             return None

@@ -90,7 +90,7 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
         if all(
             type(v) is array and v.typecode == first.typecode and len(v) == len(first) for v in rows
         ):
-            offsets = np.arange(0, width * len(rows) + 1, width, "<u4").tobytes()
+            offsets = np.arange(0, width * len(rows) + 1, width, dtype="<u4").tobytes()
             return b"".join([offsets, bytes([_encoded(first)[0]]) * len(rows), *rows]), len(rows)
     kinds, parts, size = bytearray(), [], 0
     for value in values:

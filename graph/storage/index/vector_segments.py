@@ -137,7 +137,8 @@ class SegmentBuilder:
         centre: Floats | None,
         centroids: tuple[SegmentPage, Centroids] | None,
     ) -> None:
-        self._centroid_page, self._centroids = centroids or (None, None)
+        self._centroid_page = centroids[0] if centroids else None
+        self._centroids = centroids[1] if centroids else None
         self._dimensions, self._centre = dimensions, centre
         self._rows_max = segment_rows_max(dimensions, is_coded=centre is not None)
         self._segments: list[VectorSegment] = []
@@ -181,6 +182,7 @@ class SegmentBuilder:
         ids, *arrays = (np.concatenate(each) for each in zip(*self._batches, strict=True))
         self._batches, self._rows = [], 0
         if self._centroids is not None:
+            assert self._centre is not None, "only coded segments have centroids"
             records, numbers = arrays
             places = numbers.argsort(kind="stable")
             offsets = numbers[places].searchsorted(np.arange(len(self._centroids.directions) + 1))
