@@ -18,6 +18,7 @@ from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.restricted.view import RestrictedRoot, stored_root
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 from tests.unit.graph.engine.engine_support import Graph
 
@@ -123,6 +124,24 @@ def test_only_these_modules_look_behind_a_view():
         "transaction",  # for changes of the schema, and for the fork that becomes the head
         "view",
     ]
+
+
+def test_the_parts_of_a_read_depend_on_neither_privileges_nor_hidden_ids():
+    visible = np.arange(40) * 100 + 9_000
+
+    def parts(hidden, given, pattern):
+        graph, write_set = Graph(), WriteSet()
+        write_set.create_nodes(np.array(hidden), ("Secret",), {})
+        write_set.create_nodes(visible, ("Person",), {})
+        graph.root.apply(write_set)
+        prepared = graph.engine.prepare(f"MATCH {pattern} RETURN id(n)")
+        transaction = graph.transaction(limits=limits_for(graph, given))
+        return [transaction.run(prepared, {}, (part, 8)).rows() for part in range(8)]
+
+    expected = parts([4_100], ALL, "(n:Person)")
+    assert [id for rows in expected for (id,) in rows] == visible.tolist()
+    for hidden in ([4_100], [8_000, 8_001], range(8_500)):
+        assert parts(hidden, NO_SECRETS, "(n)") == expected
 
 
 def test_what_a_view_does_not_offer_is_refused(graph):
