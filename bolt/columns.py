@@ -95,7 +95,7 @@ def encode_columns(columns: Sequence[Vector | list[Any]], count: int, dialect: D
     """Encode rows as one framed COLUMNS message. Raises ``EncodingError``."""
     pack = packer_for(dialect).pack
     nulls = pack([None] * len(columns))
-    # The last item is the header of the list of columns.
+    # Cutting the one-byte nulls off ``nulls`` leaves the header for the list of columns.
     parts = [_HEAD, pack(count), nulls[: len(nulls) - len(columns)]]
     for column in columns:
         if isinstance(column, TemporalVector) and (packed := pack_date_times(column, dialect)):

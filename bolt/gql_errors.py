@@ -136,7 +136,8 @@ _OF_MESSAGE: Final = [
         ("SyntaxError", "All paths of a MATCH must have the same path mode", "", "42N61"),
         ("SyntaxError", "REPEATABLE ELEMENTS cannot be combined", "", "42N60"),
         ("SyntaxError", "Type mismatch: .* for (LIMIT|SKIP) but", "", "42N31"),
-        # Operands of operators and clauses. The rules for function arguments follow.
+        # Type mismatches in the operands of operators and clauses. Those in function arguments are
+        # matched by later rules.
         (
             "SyntaxError",
             "Type mismatch: expected (a number|Boolean for|List (for|but)|Map or Node or"

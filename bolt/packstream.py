@@ -340,7 +340,8 @@ def _unpack_map(
             start, at = _sized(data, at + 1, marker, reading.end)
         else:
             raise PackStreamError(f"a map key at byte {at} is not a string (marker {marker:02x})")
-        # Read first, so that a truncated key raises IndexError and not a decoding error.
+        # Read the value's marker before decoding the key, so that a truncated key raises IndexError
+        # and not a decoding error.
         marker = data[at]
         key = data[start:at].decode()
         if marker in _NUMBERS:

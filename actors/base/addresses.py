@@ -4,9 +4,9 @@ The Raft core keeps an address for each member and never looks into it. For us i
 
     host:rpc_port#directory         10.0.0.4:7001#5c1e0a9d33c0ffee        [fd00::4]:7001#...
 
-``directory`` is the name of the server's data directory (``data_directory.py``). Since it stands in
-the replicated membership, every server whose log has it refuses that id with any other directory,
-even one that never met the true server. Either part may be missing.
+``directory`` is the name of the server's data directory (``data_directory.py``). It is replicated
+with the membership. So every server can refuse a peer that uses a member's id with another
+directory, even if it has never met that member. The address or the directory may be missing.
 """
 
 from __future__ import annotations

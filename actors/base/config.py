@@ -307,7 +307,8 @@ class Coordination:
         found = []
         size = len(self.founders)
         if self.gaps:
-            pass  # the log defines the membership
+            # The Raft log defines the membership, so the number of entries here means nothing.
+            pass
         elif size == 1:
             found.append(
                 "a cluster of one server has no redundancy: it is unavailable whenever that "
@@ -451,8 +452,8 @@ _KEYS = tuple(field.name for field in fields(RaftConfig))
 _OPTIONAL = {field.name for field in fields(RaftConfig) if field.default is not MISSING}
 _TIMES = _KEYS[:4]
 
-# The defaults, used when no raft file is given. They come from the page from which this project
-# started.
+# The defaults, used when no raft file is given. They come from the project's original
+# specification.
 SEED_RAFT = RaftConfig(
     election_timeout_min=750,
     election_timeout_max=1000,

@@ -121,7 +121,8 @@ def _split(
     bare += "" if bare.endswith("\n") else "\n"
     encoding, kind = ("ascii", "u1") if bare.isascii() else ("utf-32-le", "<u4")
     codes = np.frombuffer(bare.encode(encoding, "surrogatepass"), kind)
-    stops = np.flatnonzero((codes == ord(delimiter)) | (codes == ord("\n")))  # one for each cell
+    # The position of the delimiter or line end that follows each cell.
+    stops = np.flatnonzero((codes == ord(delimiter)) | (codes == ord("\n")))
     sizes = np.diff(stops, prepend=-1) - 1
     last_cells = np.flatnonzero(codes[stops] == ord("\n"))
     widths = np.diff(last_cells, prepend=-1)
@@ -171,7 +172,9 @@ def _quoted_cell(text: str, delimiter: str, quote: str, lenient: bool) -> re.Pat
     The second group is None if the cell ends properly, and empty if its quote is never closed.
     """
     mark, end = re.escape(quote), rf"{re.escape(delimiter)}\r\n"
-    opening = f"{mark}(?<![^{end}]{mark})"  # a pattern that begins with a character is found faster
+    # The quote comes before the lookbehind, because ``re`` finds a pattern faster if it begins with
+    # a literal character.
+    opening = f"{mark}(?<![^{end}]{mark})"
     if lenient and delimiter != " " and f" {quote}" in text:
         opening = f"(?<![^{end}]) *{mark}"
     closing = rf"{mark}[^\S{end}]*" if lenient else mark

@@ -105,7 +105,7 @@ class Diverged(RayftError):
 
 
 class Restart(RayftError):
-    """The process is to end, so that the next one starts from what is on the disk now."""
+    """The server process must exit, so that a new one starts from the current files on disk."""
 
 
 class ServerRemoved(DirectoryRefused):

@@ -30,8 +30,8 @@ ELECTION_WAIT_SECONDS = 3.0
 # If a gateway's own server has stepped down and no new leader is known within this time, routing
 # drivers are sent to other gateways. An election among connected servers takes less.
 ISOLATED_SECONDS = 1.0
-# On a gateway that is isolated in this way: the timeout for routing drivers' writes that its server
-# had already proposed. After it, their outcome is reported as unknown.
+# An isolated gateway (see ISOLATED_SECONDS) may have writes of routing drivers that its server has
+# already proposed. After this timeout, their outcome is reported as unknown.
 ISOLATED_WRITE_SECONDS = 3.0
 # The time that a client gets to read the last data before a closing connection is aborted.
 CLOSE_SECONDS_MAX = 5.0
@@ -104,9 +104,9 @@ WAITING_WRITES_MAX = 20_000
 WAITING_WRITES_BYTES_MAX = 256 * 2**20
 # The limit on requests in one write batch. It bounds the time until the queue is checked again.
 WRITE_BATCH_MAX = 512
-# A write first runs on the newest state, while other writes wait. After this much processor time it
-# is abandoned, and runs again concurrently with them (``state_machine/commit/long_writes.py``). The
-# first attempt is wasted, once for each plan.
+# The limit on a write's processor time while it runs alone and blocks other writes. A slower write
+# is aborted, and restarted in the background (``state_machine/commit/long_writes.py``). This wastes
+# the first attempt, but only once for each query plan.
 TRIAL_SECONDS = 0.015
 # Processor time is only counted after this wall-clock time, because reading it is a system call.
 TRIAL_UNCOUNTED_SECONDS = 0.001
@@ -175,9 +175,9 @@ STALE_SECONDS_MAX = 5.0
 # A follower that is busy applying entries for longer than this refuses reads, which then go to
 # another server.
 APPLY_WAIT_SECONDS_MAX = 0.25
-# The default read lease: how long followers elect no other leader after confirming a round of
-# reads. It delays a failover by at most this time, and only one in dozens of consecutive reads
-# needs a round.
+# The default duration of the leader's read lease. After a heartbeat round has confirmed the leader,
+# followers elect no other one for this time, so dozens of reads can skip their own rounds. The
+# lease delays a failover by at most this time.
 READ_LEASE_MS = 50
 READ_LEASE_MS_MAX = 1_000
 # How long a gateway keeps telling other servers that its stalled server is alive. The server then
@@ -229,17 +229,18 @@ INBOX_BYTES_MAX = 64 * 2**20
 # The log in memory and on disk: a snapshot is taken at this size even if there are fewer entries
 # than log_size_snapshot_threshold.
 LOG_BYTES_MAX = 512 * 2**20
-# A starting server replays the log since its snapshot, so a checkpoint is due at this log size. A
-# full snapshot waits until the log is also as large as the last snapshot: snapshots then cost the
-# disk about as much as the log does.
+# A checkpoint is due when the log since the last one reaches this size, which bounds the replay at
+# startup. A full (not incremental) snapshot also waits until the log is as large as the previous
+# snapshot, so that snapshots write about as many bytes as the log does.
 LOG_REPLAYED_BYTES = 64 * 2**20
-# A witness keeps the log in memory until it has copied a snapshot, which takes time in proportion
-# to the graph's size. This bounds its memory where the graph is larger.
+# A witness keeps its log in memory, and compacts it by copying the leader's snapshot. It normally
+# waits until the log is as large as the last snapshot, but no longer than until it has this size.
 WITNESS_LOG_BYTES_MAX = 128 * 2**20
 # A server that is told to stop takes a snapshot first if the log since the last one exceeds this.
 LOG_LEFT_BYTES_MAX = 8 * 2**20
-# The size of the log before a snapshot that is retained for followers that are a little behind,
-# besides the bound in entries (a tenth of log_size_snapshot_threshold; etcd keeps 5,000 entries).
+# After a snapshot, the newest entries that it covers are retained for slightly lagging followers.
+# They are limited to this size, and in number to a tenth of log_size_snapshot_threshold (etcd keeps
+# 5,000 entries).
 LOG_KEPT_BYTES_MAX = 64 * 2**20
 # Unarchived entries are retained too, up to this size (``state_machine/log_archiving.py``).
 LOG_UNARCHIVED_BYTES_MAX = 256 * 2**20
@@ -258,13 +259,14 @@ DATABASES_MAX = 20_000
 OPEN_DATABASES_MIN = 256
 DATABASE_IDLE_SECONDS = 10.0
 CLOSED_DATABASE_BYTES_MAX = 4 * 2**20
-# A database is busy if it has at least 1 / BUSY_DATABASE_PARTS of a full batch of writes, or of the
-# server's limit on open transactions. Other databases go first, and are refused only at twice the
-# limits on waiting writes and open transactions.
+# A database counts as busy if it alone uses 1 / BUSY_DATABASE_PARTS of WRITE_BATCH_MAX or of
+# TRANSACTIONS_MAX. Databases that are not busy are served first. For them, the server's limits on
+# waiting writes and on open transactions are doubled.
 BUSY_DATABASE_PARTS = 8
 # How long a statement about the cluster (ADD SERVER, ...) may take.
 ADMINISTRATION_SECONDS_MAX = 60.0
-# The minimum number of new ids for reopening a graph after large work (``server/adoption.py``).
+# After a bulk load, a graph is reopened from its checkpoint to free fragmented heap memory
+# (``server/adoption.py``). This needs at least this many new node and relationship ids.
 REOPENED_IDS_MIN = 200_000
 # The minimum interval, in entries and in seconds, between comparisons of the servers' graphs: 1,000
 # entries cost some 20 ms of a query thread (benchmarks/digest.py).

@@ -523,7 +523,7 @@ def _wait_for(ask: StatementSender, server_id: int, old_id: int, timeout: float)
             new["role"] == "learner" and new["lag"] == 0
         )
         if arrived and replaced and new["bolt_address"]:
-            # With a Bolt address, clients can reach the server.
+            # The Bolt address is required above, because clients cannot connect without it.
             click.echo(f"server {server_id} is a {new['role']} and has caught up")
             return
         line = _progress(new, old_id if not replaced else 0)

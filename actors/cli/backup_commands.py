@@ -220,8 +220,8 @@ def _backup(
         raise click.UsageError("--from copies a whole backup to a single file")
     database, wanted = database or SYSTEM_DATABASE, BackupRequest(users, branches)
     if source is None:
-        # A scheduled backup opens a directory for writing: it must not lock other writers out, and
-        # archiving the log writes, too.
+        # If ``address`` is a data directory, a scheduled backup opens it for writing. Opening it
+        # read-only would lock other writers out, and archiving the log needs to write, too.
         address = served(address, writes=bool(every))
     if not name:
         if force:
@@ -744,7 +744,7 @@ restore = partial(_run, "restore")
 
 @contextmanager
 def _session(address: str, database: str) -> Iterator[neo4j.Session]:
-    """A session with one server; what the server refuses is raised as ``Failed``."""
+    """Open a session with one server. The server's errors are raised as ``Failed``."""
     with (
         connected(address) as driver,
         _refusals(address),

@@ -259,7 +259,7 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
             end = End.STOPPED if stopped.is_set() else End.RAY_NODE_DIED
     finally:
         if end not in (End.RAY_NODE_DIED, End.CUT_OFF):
-            # In those two cases, Ray would not answer the request to stop.
+            # If the Ray node has died or the head is unreachable, Ray would not answer this call.
             ray_node.stop_ray()
         if node is not None:
             node.stop(politely=end is not End.CUT_OFF)
@@ -324,7 +324,8 @@ def _patience_with_head(plan: LaunchPlan) -> float:
     if not server.channel_port or not (is_member or server.joins):
         return inf
     if os.environ.get(STARTED_ANEW) == End.CUT_OFF.name:
-        return 0.0  # the previous run has just waited
+        # This command has just restarted itself after waiting for the head in vain.
+        return 0.0
     # A host that the coordination file marks with "join" starts together with the founders.
     is_listed = server.member.server_id in plan.coordination.joining
     others_run = STARTED_ANEW in os.environ or (server.joins and not (is_member or is_listed))

@@ -1,9 +1,9 @@
 """Restarts the servers of a running cluster one at a time, while it stays online.
 
-A server is asked to restart over Bolt (``RESTART SERVER 2``); the command that runs it hands a
-leadership over, lets clients finish, ends the server and its gateway, and starts them again. A
-command that was started with ``--server_id`` also re-executes itself, so it runs the version that
-is installed by then: that is how a cluster is upgraded.
+``RESTART SERVER 2``, sent over Bolt, asks a server to restart. The ``rayft`` command that
+supervises that server transfers its leadership, lets clients finish, and restarts the server and
+its gateway. A command that was started with ``--server_id`` also re-executes itself, so it runs the
+version that is installed by then: that is how a cluster is upgraded.
 
 The restart begins only if the cluster is healthy, and the leader comes last. The next server
 restarts when the previous one is back with a new ``incarnation`` and has reached the leader's log

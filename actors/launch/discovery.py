@@ -31,13 +31,13 @@ ANSWER_SECONDS_MAX = 5.0
 
 
 class Discovery:
-    """Finds the servers and gateways of other hosts, and introduces them and ours.
+    """Finds other hosts' servers and gateways, and exchanges introductions with the local ones.
 
     Args:
-        ours: what this command runs now.
+        ours: returns the servers and gateways that this command currently runs.
         report: takes a line for the operator.
         endpoint: where this command's server listens for other hosts; "" if all are on one machine.
-        ports: where the servers of other hosts do.
+        ports: the ports at which the servers of other hosts listen.
     """
 
     def __init__(

@@ -1,10 +1,9 @@
 """Unregisters this host's earlier Ray nodes, which Ray's head still takes for alive.
 
-The head never times nodes out (``ray_node.py``), so a host that lost its power stays in its tables.
-When the head starts again it tells every node which of its actors are still wanted, and finds the
-nodes by address. A host that came back has the address that it had: it would receive its earlier
-node's list of actors, which is empty, and end its servers. Therefore a node that is about to start
-has its earlier nodes taken out of the tables first.
+The head never times nodes out (``ray_node.py``), so it still lists the node of a host that lost
+power. A restarting head sends each listed node, by address, the actors that it should keep. A
+rebooted host has the same address, so its new node would receive the dead node's empty list, and
+would kill its servers. To prevent that, earlier nodes are unregistered before a new one starts.
 
 Ray has no API for that. We make the gRPC call by which a stopping node unregisters itself, on
 behalf of the dead node.

@@ -33,7 +33,8 @@ SECONDS_MAX = 86_400
 MEBIBYTES_MAX = 1 << 20
 DATABASES_MAX = 100_000
 READERS_MAX = 256
-# An empty server takes about 160 MiB, and data may take 70% of the limit.
+# The allowed range of a server's memory limit. An empty server takes about 160 MiB, and data may
+# take 70% of the limit.
 SERVER_MEBIBYTES_MIN, SERVER_MEBIBYTES_MAX = 256, 1 << 26
 
 

@@ -431,7 +431,7 @@ def wait_for_head(head: Member, stopped: Any, report: Any, seconds: float = inf)
 
 
 def watched_head(head: Member) -> Callable[[], bool]:
-    """Return a function that probes Ray's head at the address that its name has now.
+    """Resolve the host name of Ray's head once, and return a function that probes that address.
 
     Ray resolves the name only once. If the head comes back at another address, running nodes do not
     find it, and it cannot create actors on their hosts.

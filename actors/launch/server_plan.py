@@ -20,7 +20,7 @@ class ServerPlan:
     # The server is not a founding member. It waits until the log makes it a member.
     joins: bool = False
     address: str = ""  # the advertised host:rpc_port; empty keeps the address that peers know
-    process: int = 0  # the number of a gateway process
+    process: int = 0  # for a gateway with several processes: which one to start
     channel_port: int = 0  # the port for other hosts; 0 if the cluster is on one machine
     # For a server outside the first Raft group: its group's number, founding voters and preferred
     # leaders.

@@ -71,8 +71,9 @@ __all__ = ["Supervisor"]
 # Before it stops, a server transfers its leadership, finishes queued work, and may take a snapshot.
 SERVER_STOP_SECONDS_MAX = 30.0
 GATEWAY_STOP_SECONDS_MAX = 10.0
-# The shorter timeout for stopping a gateway on a host that is cut off from Ray's head. The cluster
-# may need this host's server for a majority, while the gateway's clients wait for that majority.
+# The shorter timeout for stopping a gateway on a host that is cut off from Ray's head. The host
+# must restart soon: the gateway's clients may be waiting for a majority that needs this host's
+# server.
 GATEWAY_STOP_SECONDS_MAX_CUT_OFF = 2.0
 # The timeout for joining background threads, which wait for a gateway to stop or for other servers.
 BACKGROUND_SECONDS_MAX = 15.0
@@ -151,7 +152,8 @@ class Supervisor:
         # The number of cluster members, as far as it is known.
         self._members = len(plan.coordination.founders)
         self._said: set[str] = set()  # refusals that the operator has been told of
-        self._noticed = not plan.bolt.authentication.enabled  # see ``report_notice``
+        # Whether ``report_notice`` is done. Without authentication, it has nothing to report.
+        self._noticed = not plan.bolt.authentication.enabled
         # Servers that are being started again, or that ADD SERVER asked for.
         self._starting: set[int] = set()
         self._served: set[int] = set()  # the ids of servers whose Bolt port we have opened
@@ -534,7 +536,8 @@ class Supervisor:
             if child.is_stalled(now):
                 self._report(f"{child.name} does not answer, and is ended")
                 child.kill()
-            # Tell the server only after two missed probes, since one slow operation can cause one.
+            # A single missed probe may be due to a slow operation, so the server is notified only
+            # from the second one on.
             elif child.missed_probes > 1 and (server := self._servers.get(server_id)):
                 server.introduction.handle.gateway_silent.remote(child.name)
 

@@ -21,7 +21,8 @@ _OPTIONS = (
     # Thread caches cannot be trimmed, so they keep only a few freed blocks, of up to 4 KiB.
     "tcache_nslots_small_max:40",
     "lg_tcache_max:12",
-    "dirty_decay_ms:2000",  # return free pages after 2 s, because gateways never ask for that
+    # Return free pages to the system after 2 s, because gateways never trim their heap.
+    "dirty_decay_ms:2000",
     f"oversize_threshold:{32 * 2**20}",  # reuse the pages of arrays below this size, as glibc does
     # jemalloc never frees a slab's metadata. With one-page slabs, a large query would permanently
     # leave 3% of its memory behind.

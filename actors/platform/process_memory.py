@@ -128,9 +128,9 @@ def _malloc_trim() -> Callable[[], object] | None:
 def _configure_malloc() -> None:
     library = ctypes.CDLL(None)
     if hasattr(library, "mallctl"):
-        # jemalloc 5.3 makes its first arena before it reads ``oversize_threshold``, so set it here.
-        # The arena would return any 8 MiB of free pages at once, and a large query would spend half
-        # its time on faults.
+        # jemalloc 5.3 creates its first arena before it reads ``oversize_threshold``, so apply the
+        # option to that arena here. Otherwise the arena would immediately release every free run of
+        # 8 MiB, and a large query would spend half its time on page faults.
         value, length = ctypes.c_size_t(), ctypes.c_size_t(ctypes.sizeof(ctypes.c_size_t))
         read, write = (ctypes.byref(value), ctypes.byref(length)), (ctypes.byref(value), length)
         library.mallctl(b"opt.oversize_threshold", *read, None, ctypes.c_size_t(0))

@@ -21,7 +21,7 @@ class _Last:
 
     def __del__(self) -> None:
         if not self._is_finalizing():
-            # During finalization it is too late, since no other thread runs.
+            # The function may need other threads, which stop once the interpreter is finalizing.
             self._function()
 
 

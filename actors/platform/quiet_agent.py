@@ -1,9 +1,9 @@
 """A stand-in for Ray's agents, which runs as a separate program (``ray_patches.py``).
 
-Ray starts no node without its agents, and waits until they have written down their ports; -1 means
-none. With ``--idle`` this program writes those that its arguments name, and ends with the node. So
-it replaces the agent of the dashboard, and on a node that only runs the database also the agent
-that prepares environments for tasks (``runtime_env``).
+A starting Ray node waits until its agents have written their port numbers to files, where -1 means
+no port. With ``--idle``, this program only writes the port files that its arguments name, and exits
+when the node ends. That mode replaces the dashboard's agent. On a node that runs only the database,
+it also replaces the agent that prepares environments for tasks (``runtime_env``).
 
 On other nodes, with ``--until-asked``, this program listens on the port of the ``runtime_env``
 agent, and executes the real agent on the first connection. Few tasks need that agent, and starting

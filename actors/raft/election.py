@@ -67,9 +67,9 @@ def _should_stand_back(state: State) -> bool:
 
     A server does that at most once after each loss of a leader.
 
-    A server that was just started may have all of the log and seconds of work to apply it: as a
-    leader it would serve nobody until then. A witness could never serve clients. It is needed as
-    leader only if it has entries that the others lack; it learns that from their pre-votes.
+    Two kinds of servers are poor candidates. One with many unapplied entries, as after a restart,
+    could serve no client until it has applied them. A witness can never serve clients. It must lead
+    only if it has entries that the others lack, which their pre-vote requests reveal.
     """
     log = state.log
     is_busy = log.commit_index - log.applied_index > UNAPPLIED_MAX

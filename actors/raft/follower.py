@@ -64,7 +64,8 @@ def handle_heartbeat(state: State, message: Heartbeat) -> None:
     if state.installing is not None:
         limit = min(limit, state.installing.mark.index - 1)
     if message.commit > limit:
-        # The leader counts on an acknowledgement that this server never gave, or has lost.
+        # The commit index is beyond this log, so the leader assumes an acknowledgement that this
+        # server never gave or has lost. Ignore the index, and count the message as invalid.
         state.drop()
     else:
         state.log.commit_to(message.commit)
@@ -223,7 +224,8 @@ def handle_snapshot_restored(state: State, message: SnapshotRestored) -> None:
     assert installing is not None, f"{message}: no snapshot is being installed"
     assert installing.mark == mark, f"{message}: {installing.mark} is being installed"
     state.installing = None
-    # While it was installed the log took no entries, so nothing in it can follow the snapshot.
+    # No entries were appended while the snapshot was being installed, so the log has none that
+    # continue the snapshot.
     state.log.reset(mark, message.membership)
     state.note_removal()
     state.persistence.truncated(mark.index + 1)

@@ -1,21 +1,21 @@
 """Leader leases: after a heartbeat round has confirmed reads, later reads briefly need no round.
 
 A follower that answers such a round promises to vote for nobody else, itself included, for
-``read_lease_ms``. While promises of a majority last, no other leader can be elected, so this one's
-commit index covers all that has been acknowledged. Only reads make the leader ask for promises:
-without them, a leader that has died is replaced as soon as without leases.
+``read_lease_ms``. While the promises of a majority last, no other leader can be elected, so this
+leader's commit index covers all acknowledged writes. The leader requests promises only when it has
+reads. So in a cluster without reads, leases do not delay a failover.
 
 Clocks need not agree, but they must run about equally fast. The leader counts from before it asked
 and uses three quarters of what was promised; the follower counts from when it was asked. So reads
 are linearizable as long as no server's clock runs a quarter faster than another's. So the
 clock must also run while a host sleeps (``actors/base/clock.py``).
 
-Two things could break a promise, and do not:
+Two events need special care:
 
-* **a restart.** Whoever has just started keeps the promise that it may have given before.
+* **a restart.** A server that has just started assumes that it gave a promise before it stopped.
 * **a transfer of leadership.** An election that the leader itself wants ignores promises. So the
-  leader gives up its lease first, and takes no new one before an entry behind the one where it
-  wanted to hand over is committed: from then on the election that it wanted cannot be won.
+  leader gives up its lease first, and uses no new one until it has committed an entry that was
+  appended after the transfer began. From then on, the requested election cannot be won.
 """
 
 from __future__ import annotations

@@ -277,7 +277,11 @@ class RaftLog:
         return entries
 
     def take_committed(self, bytes_max: int, unapplied_bytes_max: int) -> tuple[Entry, ...]:
-        """Entries to apply next, within the limits, but at least one if nothing is pending."""
+        """Hand out the next batch of committed entries for applying.
+
+        A batch is limited to ``bytes_max``, unless its first entry is larger. It is empty while
+        earlier batches have ``unapplied_bytes_max`` or more bytes that are not applied yet.
+        """
         end = min(self.commit_index, self.persisted_index)
         first = self.delivered_index + 1
         if first > end:

@@ -315,7 +315,7 @@ MembershipChange: TypeAlias = AddMember | RemoveMember | SetRole | SetAddress
 class ChangeMembership:
     """Change one member (dissertation, 4.1). Answered like ``Propose``, with one entry.
 
-    A change that leaves the membership as it is still appends an entry.
+    An entry is appended even if the membership stays the same.
     """
 
     token: int
@@ -397,7 +397,10 @@ class SnapshotRefused:
 
 @dataclass(frozen=True, slots=True)
 class SnapshotSkipped:
-    """The server needs nothing before ``offset`` of the snapshot that ``chunk`` belongs to."""
+    """The event that the transfer of an incoming snapshot may skip ahead to ``offset``.
+
+    This server does not need the bytes before it. ``chunk`` identifies the snapshot.
+    """
 
     chunk: SnapshotChunk
     offset: int

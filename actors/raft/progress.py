@@ -78,7 +78,8 @@ class Progress:
         self.inflight_bytes = 0
         # The commit index that the follower will know once all sent messages have arrived.
         self.commit_sent = 0
-        # Reads wait on the follower, so commits up to this index are announced to it at once.
+        # The index that pending reads on this follower wait for. Commits up to it are announced to
+        # the follower without delay.
         self.commit_wanted = 0
         # The number of the newest read round that the follower has answered (``reads.py``).
         self.context_acked = 0

@@ -91,7 +91,7 @@ class Leadership:
         self.reads = ReadQueue()
         # The number of this term's newest read round (``reads.py``); 0 before the first read.
         self.context = 0
-        # When that round began.
+        # The start time of the newest read round.
         self.context_ms = 0
         # Reads need no heartbeat round before ``lease_until_ms``, provided that the commit index
         # has reached ``lease_start`` (``lease.py``).

@@ -5,9 +5,9 @@ reach. A trailing comment marks our single line, which is removed when the serve
 purpose (``rayft stop``, ``ray stop``, ``ray down``), not when the host shuts down. ``examples/``
 has a unit for those who prefer systemd.
 
-Cron starts a script beside the data. It has the whole environment in which ``start`` was called,
-except for the terminal's variables: TLS between hosts is switched on by variables, for instance,
-and cron has none. (A line of a crontab is limited to 998 characters, which is too few for them.)
+Cron runs a script that is stored beside the data. The script restores the environment in which
+``start`` was called, except for the terminal's variables. Cron would not set these variables, which
+enable TLS between hosts, for example. They do not fit into the 998 characters of a crontab line.
 """
 
 from __future__ import annotations

@@ -11,11 +11,10 @@ as long as the daemon lives (so neither a crash nor a reboot leaves a stale lock
 process id and flags; ``server_N.log`` has the command's output, and ``server_N.log.old`` that of
 the previous run.
 
-``ray stop`` ends the database of its host as well, because a daemon has a process name with Ray's
-prefix (``ray::``), which is how that command finds the processes to end. On the host from which
-``ray up`` started the others, ``ray stop`` is all that ``ray down`` does: there the daemon passes
-it on (``hosts.py``). A daemon that is told to stop by anybody else (a shutdown, ``rayft stop``)
-does not stop the other hosts.
+``ray stop`` also stops this host's database, because it ends all processes whose names begin with
+``ray::``, as the daemon's name does. ``ray down`` only runs ``ray stop`` on the host of Ray's head.
+So after ``ray stop``, that host's daemon stops the other hosts (``hosts.py``). After a shutdown or
+``rayft stop``, it leaves them running.
 """
 
 from __future__ import annotations

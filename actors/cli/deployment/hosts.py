@@ -146,7 +146,7 @@ class Shell:
         """Run a command with the input ``given``, and return its output.
 
         Raises:
-            HostFailed: the host cannot be reached, or the command fails; with its last words.
+            HostFailed: the host is unreachable, or the command fails. Includes its last output.
         """
         # Use an interactive shell, because .bashrc often applies only to those. Without a terminal,
         # bash then prints warnings, which are filtered out (``_NOISE``).

@@ -86,7 +86,7 @@ def suggestions(
     if text.startswith(":") and " " not in text:
         return len(text), [name for name in commands if name.startswith(text)]
     if _INSIDE.fullmatch(text) is None:
-        return 0, []  # in a string
+        return 0, []  # the cursor is inside a string literal
     if use := _USE.search(text):
         word, names = use["word"], [*schema.databases, *schema.branches]
         return len(word), sorted(_beginning(word, names)) if use["bare"] else _names(word, names)

@@ -46,7 +46,8 @@ class SavedAccess:
         except ValueError as error:
             raise BackupRefused(f"the backup is damaged: {error}") from error
         self.remarks: list[str] = []
-        self.warnings: list[str] = []  # about data that was hidden and may now be readable
+        # Warnings that data which was denied to some users may be readable after the restore.
+        self.warnings: list[str] = []
 
     def note_databases(self, present: DatabaseDirectory) -> None:
         """Record the cluster's databases, so that copies of a graph are found in all groups."""

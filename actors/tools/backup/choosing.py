@@ -283,7 +283,10 @@ def _write_by_any(
     choice: RestoreChoice,
     file: Path,
 ) -> list[str]:
-    """Try the plans in order to write the state at ``moment``. Returns messages for the user."""
+    """Write the state at ``moment`` to ``file``, trying one plan after another.
+
+    Returns messages for the user.
+    """
     used, errors = "", []
     for plan in plans:
         try:

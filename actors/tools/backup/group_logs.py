@@ -115,7 +115,9 @@ class ClusterArchiver(LogArchiver):
             self.wants_backup |= any(one.wants_backup for one in self._further.values())
 
     def _add(self, group: int) -> LogArchiver:
-        archiver = LogArchiver(  # without passwords: a restore takes the first group's users
+        # This log is archived without password hashes, because a restore takes its users from the
+        # first group.
+        archiver = LogArchiver(
             with_log_of(self._location, group),
             self._source_of(group),
             report=lambda text: self._report(of_group(group, text)),

@@ -212,7 +212,11 @@ class LogArchiver:
         return bool(self._trouble)
 
     def skip_backup(self) -> None:
-        """Replaces ``before_backup`` while archiving fails, to avoid waiting for a leader."""
+        """Note that the archived log will not be linked to the backup that begins now.
+
+        While archiving fails, this is called instead of ``before_backup``, which would wait for a
+        leader.
+        """
         self._connects = False
 
     # ----------------------------------------------------------------- following

@@ -87,7 +87,9 @@ def _chosen(packs: Packs, needed: Collection[bytes]) -> list[str]:
         size = sum(place.length for place in places)
         counting = (place for place in places if packs.copies(place.name)[0] is place)
         used = sum(place.length for place in counting if place.name in needed)
-        if not places:  # the pack's index is damaged, so the pack may hold the missing blocks
+        # This pack's contents are unknown, because its index is damaged. It may be deleted only if
+        # every needed block is in another pack.
+        if not places:
             chosen += [pack] if all(map(packs.copies, needed)) else []
         elif used < NEEDED_PART_MIN * size:
             chosen.append(pack)

@@ -117,7 +117,9 @@ class ReplayedBackup(Replica):
                 kept[one.record] = one.view()
                 if one.base is not None:
                     kept[structs.replace(one.record, number=~one.record.number)] = one.base.view()
-        self.has_branches = self._keeps_branches  # a move carries all data that branches need
+        # Enable branches just for this command, because a move between groups carries all the data
+        # that is needed to rebuild them.
+        self.has_branches = self._keeps_branches
         super()._apply_move(command)
         self.has_branches = False
 

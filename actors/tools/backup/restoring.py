@@ -77,7 +77,8 @@ class RestoreSummary:
     head: BackupHead
     names: tuple[str, ...]  # the names of the restored databases in the cluster
     remarks: tuple[str, ...]  # notes for the user
-    warnings: tuple[str, ...] = ()  # who may now read what was hidden, and which data is lacking
+    # Warnings about missing data, and about users who can now read data that was denied to them.
+    warnings: tuple[str, ...] = ()
 
 
 def restore_backup(
@@ -261,9 +262,7 @@ class _RestoreRun:
             self.access.restore_users({**others, **self.targets})
 
     def _keep_fallback(self) -> None:
-        """Set the option ``fallback`` on the default database, if the saved cluster relied
-        on it.
-        """
+        """Set the default database's option ``fallback`` if the saved cluster relied on it."""
         head = self._contents.head
         is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
         in_place = any(

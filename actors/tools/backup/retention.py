@@ -9,11 +9,11 @@
    that is not of an earlier state; and
 5. it is not the last one from which the archived log of a missing or lost group leads on.
 
-Only a run that archives the log deletes log files. It leaves every job the log from the job's
-oldest backup to its newest, and every other backup the files that lead on from it.
+Only a run that archives the log deletes log files. For every job, it keeps the log between the
+job's oldest and newest backup. For any other backup, it keeps the log files that continue from it.
 
-Backups without a manifest name neither cluster nor job. The log files tell what they can; what
-remains unknown counts as this run's, so that such backups expire, too.
+A backup without a manifest names neither its cluster nor its job. These are taken from the log
+files if possible, and otherwise assumed to be this run's, so that such backups expire, too.
 """
 
 from __future__ import annotations

@@ -48,7 +48,7 @@ class Uploader:
         progress: ShowProgress = lambda done, size: None,
     ) -> None:
         self._replace = replace
-        self._follows = follows  # the databases must be standbys
+        self._follows = follows  # whether the target databases must be standbys
         self._format = formats.CHECKPOINTS  # the log's format, if the servers accept blocks
         self._progress = progress
         self._takes_blocks: bool | None = None

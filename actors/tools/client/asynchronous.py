@@ -7,9 +7,10 @@ cancelled, its statement is ended before the cancellation goes on (``interruptio
 The number of concurrent queries and transactions is limited, so that a thousand coroutines do not
 need a thousand threads. A ``ConcurrencyLimit`` is also called a *lane*, and a slot in it a *turn*.
 
-All running calls may be waiting for a lock, so an open transaction never queues behind them. It has
-one lane for its own statements, and one for the other calls that its block awaits. Its statements
-count towards the handle's limit, which keeps new transactions from piling up.
+An open transaction must not queue behind the handle's other calls, because all of them may be
+waiting for its locks. So it has one lane for its own statements, and one for the other calls that
+its block awaits. Its statements still count towards the handle's limit, which keeps new
+transactions from piling up.
 """
 
 from __future__ import annotations

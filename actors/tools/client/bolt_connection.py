@@ -105,12 +105,13 @@ class Refused(Exception):
 class Endpoint:
     """The address of one gateway, with the credentials and the encryption to use for it."""
 
-    host: str  # or the path of a Unix socket, if ``port`` is 0
+    host: str  # a host name or IP address; if ``port`` is 0, the path of a Unix socket
     port: int = 0
     token: Mapping[str, str] = field(
         default_factory=lambda: {"scheme": "none"}, repr=False, hash=False
     )
-    # "" for no encryption, "verified", "trusted" for any certificate, or the expected one in PEM.
+    # "" means no encryption, "verified" needs a valid certificate, and "trusted" accepts any.
+    # Another value is the one certificate to expect, in PEM format.
     encryption: str = ""
 
     def __str__(self) -> str:

@@ -199,7 +199,7 @@ def create_branch(
             )
         raise
     if seconds is not None:
-        with suppress(OverflowError):  # beyond the year 9999
+        with suppress(OverflowError):  # the expiry time may be beyond the year 9999
             branch._expires_at = begun + timedelta(seconds=float(seconds))
     return branch
 

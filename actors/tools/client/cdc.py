@@ -105,7 +105,8 @@ class Changes:
         batch = next(self._records, None)
         if batch is None:
             self._records = None
-            if not self._seen:  # advance even if the selectors match nothing
+            # If no change matched the selectors, skip the changes that this poll has scanned.
+            if not self._seen:
                 self.position = self._newest
             return []
         self._seen = True

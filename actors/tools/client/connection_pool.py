@@ -159,7 +159,7 @@ class ConnectionPool:
             wait = min(2 * wait, RETRY_SECONDS_MAX)
 
     def _endpoints(self, reasons: list[str]) -> list[Endpoint]:
-        """All known endpoints, the one that answered last first.
+        """Return all known endpoints, beginning with the one that answered most recently.
 
         Errors are added to ``reasons``.
         """

@@ -137,7 +137,8 @@ class RowStream:
         ended: is called once: when all is received, when it fails, or when nobody wants the rest.
     """
 
-    done = True  # for the finalizer, if ``__init__`` was interrupted
+    # The finalizer reads this default if ``__init__`` was interrupted.
+    done = True
 
     def __init__(
         self, connection: BoltConnection, count: int, qid: int, ended: Callable[[RowStream], None]
@@ -171,7 +172,9 @@ class RowStream:
     def _ask_no_more(self, received: bool) -> None:
         """Record whether all requested rows have been ``received``, or are on their way."""
         self._asked = not received
-        if self._qid >= 0:  # receive these rows before the connection's next request
+        # The results of a transaction share its connection. So outstanding rows must be received
+        # before the next request is sent.
+        if self._qid >= 0:
             self.connection.before_sending = None if received else self._settle
 
     def _settle(self) -> None:

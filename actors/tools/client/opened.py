@@ -147,9 +147,10 @@ class DirectoryPool(ConnectionPool):
     def is_in_use(self) -> bool:
         """Whether the program still uses the handle.
 
-        In a notebook, a user variable must refer to the handle, because notebooks also retain every
-        cell's output and the frames of the last error. A handle that is wrongly considered unused
-        reopens its directory on its next use.
+        In a notebook, the handle counts as used only if one of the user's variables refers to it.
+        Other references prove nothing, because notebooks retain every cell's output and the frames
+        of the last error. A handle that is wrongly considered unused reopens its directory on its
+        next use.
         """
         # The handle is still being constructed, or has an open transaction.
         if self.handle is None or self.transactions:

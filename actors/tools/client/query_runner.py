@@ -137,7 +137,8 @@ class QueryRunner:
                 return session.empty_result()
             if keyword and session.failed is None:
                 session.fail(QueryError(codes.REQUEST_INVALID, _BEGUN_ALREADY))
-            # After a retryable error, a retry of this one statement must not be committed alone.
+            # A transaction that failed with a retryable error keeps receiving the statements.
+            # Otherwise a retry of only the failed statement would be committed on its own.
             if session.failed is None or (session.failed.retryable and not keyword):
                 return session.run(text, parameters)
             del sessions[self.database]

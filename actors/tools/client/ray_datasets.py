@@ -140,7 +140,7 @@ class _Part:
         if plan.error is not None:
             raise plan.error
         if not plan.snapshot and number:
-            return  # the first task reads everything
+            return  # without a shared snapshot, task 0 reads all rows and the others none
         options = _part_options(plan.snapshot, number, count)
         result = self._database._runner.run(*self._query, options)
         for columns in result._arrow_batches(BLOCK_ROWS, plan.types):

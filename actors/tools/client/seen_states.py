@@ -39,5 +39,8 @@ class SeenStates:
         return last if group is None else self._numbers.get(group, last)
 
     def bookmarks(self) -> list[str]:
-        """The bookmarks to send. Two suffice: those of any two groups make a read linearizable."""
+        """Return the bookmarks to send with a request, at most two.
+
+        Bookmarks of two different groups make a read linearizable, so more would add nothing.
+        """
         return [bookmark_of(number) for number in list(self._numbers.values())[:2]]

@@ -42,7 +42,10 @@ POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.005, 0.1
 
 
 class _OutOfReach(ConnectionRefusedError):
-    """This process cannot find the announced socket. A server soon replaces a deleted socket."""
+    """This process cannot reach the socket that the serving process has announced.
+
+    If the socket was only deleted, that process soon creates a new one.
+    """
 
 
 @dataclass(frozen=True)
@@ -175,7 +178,8 @@ class SharedPool(DirectoryPool):
 def _connected(announced: Announcement) -> socket.socket:
     if is_private(Path(announced.socket).parent):
         connected = Endpoint(announced.socket).open(CONNECT_SECONDS_MAX)
-        if is_ours(connected):  # the folder may have been replaced meanwhile
+        # Check the peer, too, because the folder may have been replaced since ``is_private``.
+        if is_ours(connected):
             return connected
         connected.close()
     raise _OutOfReach("its socket is gone, or belongs to another user, container or host")

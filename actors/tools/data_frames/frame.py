@@ -117,7 +117,8 @@ class Frame:
         """Some rows as dictionaries. Raises ``ValueError``, which names the column."""
         names = list(self.readers)
         columns = [_row_cells(self.cells(name, start, stop)) for name in names]
-        numbers = range(start, min(stop, self.row_count))  # a frame may have no columns
+        # Zipping with the row numbers gives the right number of rows even without any column.
+        numbers = range(start, min(stop, self.row_count))
         rows = zip(numbers, *columns, strict=True)
         return [dict(zip(names, row[1:], strict=True)) for row in rows]
 

@@ -27,7 +27,8 @@ DEFAULT_TYPE: Final = "RELATED"
 class Elements:
     """Nodes with the same labels, or edges of one type."""
 
-    names: list[Any] = field(default_factory=list)  # for each row: the node, or both ends
+    # For each row: its NetworkX node, or the two end nodes of its edge.
+    names: list[Any] = field(default_factory=list)
     attributes: list[dict[str, Any]] = field(default_factory=list)
 
     def columns(self) -> dict[str, list[Any]]:

@@ -26,7 +26,8 @@ __all__ = [
 # An import stops after this many seconds without an answer. It can be started again.
 PATIENCE_SECONDS: Final = 120.0
 PAUSE_SECONDS: Final = 0.5
-# A limit is needed because a warning names a vector's length, which may differ in each batch.
+# The most warnings that are kept. A warning may name a vector's length, so each batch could add a
+# new one.
 _WARNINGS_MAX: Final = 20
 
 T = TypeVar("T")

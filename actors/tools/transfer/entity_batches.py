@@ -38,7 +38,9 @@ KEY_SEPARATOR: Final = "\x1f"  # separates the parts of a composite key
 # The id space for values that are already internal node ids, and need no lookup.
 GRAPH_IDS: Final = "\0graph"
 _ROWS: Final = 10_000
-_CELLS_A_VALUE_MAX: Final = 16  # the most cells per value before a batch counts as sparse
+# A batch is sparse, and keeps a map for each row, if less than about 1 / _CELLS_A_VALUE_MAX of its
+# columns' cells would have a value.
+_CELLS_A_VALUE_MAX: Final = 16
 
 
 class Matching(Enum):
@@ -109,8 +111,9 @@ class Batch:
     # For a foreign key: the end (0 or 1) that may have only one such relationship, and the label at
     # the other end.
     single: tuple[int, str] | None = None
-    # For a foreign key: the end that is the row's own node, and the key's columns that are not
-    # stored as properties. The node stores these values if the reference is dangling.
+    # For a foreign key, ``own_end`` is the end (0 or 1) that is the row's own node. ``key_values``
+    # has the foreign key's columns that are not normally stored. They become properties of that
+    # node if the referenced node does not exist.
     own_end: int | None = None
     key_values: dict[str, Vector] = field(default_factory=dict)
     # The properties of each row, in place of columns. Only for ``Matching.NEVER``.

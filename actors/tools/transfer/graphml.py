@@ -41,7 +41,8 @@ __all__ = ["GraphMLSource", "GraphMLWriter"]
 # Maps our type names to GraphML's built-in types.
 _TYPES: Final = {"boolean": "boolean", "long": "long", "double": "double", "string": "string"}
 _READ: Final = {"int": "long", "integer": "long", "float": "double", **_TYPES}
-_LABELS: Final = "label names"  # the type of the key for labels with a colon
+# The type name of the extra GraphML key that holds labels which contain a colon.
+_LABELS: Final = "label names"
 _UNNAMED: Final = "RELATED"  # the type of edges that have none
 _FORBIDDEN: Final = re.compile("[\\x00-\\x08\\x0b\\x0c\\x0e-\\x1f\\ufffe\\uffff]")
 _PIECE: Final = 1 << 20

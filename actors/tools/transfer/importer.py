@@ -175,7 +175,8 @@ class _BatchWork:
             if batch.own_end is None:
                 yield Skipped(batch.origin(row), reason)
             elif batch.ends[batch.own_end][row] >= 0:
-                # Otherwise the row's node was already reported as bad.
+                # Report the reference only if the row's own node exists. A rejected node has
+                # already been reported.
                 yield Skipped(batch.origin(row), f"{reason}; the value stays a property", True)
 
 
@@ -263,7 +264,10 @@ class Importer:
             place += len(batch)
 
     def _rows_that_keep_keys(self, work: _BatchWork, nodes: IntArray) -> IntArray:
-        """The rows whose foreign key refers to nothing, or is a property of their node already."""
+        """Return the rows whose foreign key values must be stored as properties of their node.
+
+        That is the case if the reference is dangling, or if the node has the property already.
+        """
         keeps = np.zeros(len(nodes), np.bool_)
         keeps[list(work.lost)] = True
         for name, values in work.batch.key_values.items():
@@ -282,8 +286,8 @@ class Importer:
             self._skip(Skipped(work.batch.origin(start), record["reason"]))
         else:
             self._count(record)
-            # If the batch created only some of its rows, the lookup has already found all their
-            # ids.
+            # If every row created an entity, the ids are consecutive. Otherwise the lookup in the
+            # graph has already found the ids of all rows.
             if record["made"] == count:
                 work.matches.ids[start : start + count] = record["first"] + np.arange(count)
         self.report.resumed += count
@@ -423,7 +427,8 @@ def _looked_up(batch: Batch, existing: Existing | None, report: ImportReport) ->
             ids[missing] = existing.nodes_with(keys.take(missing))
             work.ends_were_there |= bool((ids[missing] >= 0).any())
         if end == batch.own_end and batch.file in report.left_out:
-            # The foreign key of a row that was left out must not go to another node with its id.
+            # A skipped row may share its id with another node. That node must not get the
+            # relationship for the skipped row's foreign key.
             ids[np.isin(batch.lines, report.left_out[batch.file])] = NOWHERE
         for row in np.flatnonzero(ids < 0).tolist():
             work.lost.setdefault(row, not_found(keys, row, ids[row] == SEVERAL))

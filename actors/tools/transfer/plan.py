@@ -113,7 +113,10 @@ class ImportPlan:
         return sources_of(self.tables, self.files.graphs)
 
     def late_notes(self) -> list[str]:
-        """The notes that arose while the rows were read. With a saved mapping, all notes do."""
+        """Return the tables' notes that the plan lacks, because they arose while reading rows.
+
+        With a saved mapping, all of the tables' notes arise that late.
+        """
         tables = dict.fromkeys(mapped.table for mapped in self.tables if mapped.table.is_declared)
         notes = (f"{table.origin}: {note}" for table in tables for note in table.notes)
         return [note for note in notes if note not in self.notes]
@@ -176,7 +179,8 @@ def carried_out(
     meaning = plan.meaning
     plan = plan.fitted_to(cluster)
     found, encoding = plan.files, plan.options.encoding
-    # Like an upload, a downloaded script is in a new folder each time.
+    # Uploaded and downloaded scripts have a new temporary path in each run, so their progress
+    # records are found by file name.
     copies = [path for path in found.scripts if is_upload or found.shown(str(path)) != str(path)]
     scripts = [ScriptRunner(cluster, p, encoding, is_upload=p in copies) for p in found.scripts]
     for path in found.scripts:

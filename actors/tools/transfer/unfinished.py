@@ -49,7 +49,8 @@ class Undone:
 
     nodes: int = 0
     updated: int = 0  # nodes and relationships that were there before, and stay as they are now
-    scripts: dict[str, int] = field(default_factory=dict)  # statements that each has committed
+    # The number of committed statements of each script, which cannot be undone.
+    scripts: dict[str, int] = field(default_factory=dict)
 
 
 def unfinished(cluster: ImportTarget) -> dict[str, str]:

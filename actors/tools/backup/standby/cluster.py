@@ -1,12 +1,13 @@
 """A standby for all databases of a cluster: one ``Standby`` for each, which take turns.
 
-Every few seconds the source's directory is read. A new database is created here and copied, and
-settings, aliases and denials are kept alike. No database is read-only or stopped here, since it
-could then take no changes.
+Every few seconds, the source's list of databases is read. Each new database is created on the
+standby and copied, and settings, aliases and denials are synchronized. The standby's copies are
+never set to read-only or stopped, since they could then receive no changes.
 
-The source's address may come to belong to another cluster, such as an empty one in the place of a
-lost one; ``source.py`` decides whether that one is followed. A copy that the source cannot
-continue is made anew. It is dropped only if this process has followed it at the present source.
+The source's address may come to belong to another cluster, such as an empty replacement for a lost
+one; ``source.py`` decides whether to follow it. If the source's change log cannot bring a copy up
+to date, the database is copied again. If the source lacks a database, its copy is dropped only if
+this process has replicated it from the current source.
 
 An error in one database is reported, and the database is retried later. Replication ends only if
 the default database, or the only chosen one, no longer follows the source. The lag of each database
@@ -71,7 +72,8 @@ POLL_SECONDS: Final = 0.25
 DIRECTORY_SECONDS: Final = 5.0
 # After this time, a database that could not be followed is tried again.
 AGAIN_SECONDS: Final = 30.0
-# A stopped database can still be restored, so it is compared again after this time.
+# The interval for comparing a stopped source database with its copy. Even a stopped database can
+# change, through a restore.
 STOPPED_SECONDS: Final = 600.0
 # The standby gets a report this often, and whenever its problems change.
 REPORT_SECONDS: Final = LATE_SECONDS / 3
@@ -135,7 +137,8 @@ class StandbyCluster:
 
     def _wait(self, failure: str) -> None:
         self._report(f"trying again: {failure}")
-        self._directory_due = 0.0  # another cluster may answer next
+        # Reread the source's databases, since another cluster may have its address by then.
+        self._directory_due = 0.0
         self.note_trouble(failure)
 
     def note_trouble(self, reason: str) -> None:
@@ -407,7 +410,9 @@ class StandbyCluster:
             self._command(statement, name=record.name)
         for alias in set(present.aliases) - set(record.aliases):
             holder = self._wanted.named(alias)
-            if holder is None or holder.name == alias:  # otherwise the alias is only redirected
+            # An alias that the source has moved to another database is not dropped. It is
+            # redirected when that database is synchronized.
+            if holder is None or holder.name == alias:
                 self._command("DROP ALIAS $alias IF EXISTS FOR DATABASE", alias=alias)
         for alias in set(record.aliases) - set(present.aliases):
             holder = ours.named(alias)

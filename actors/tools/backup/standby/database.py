@@ -2,16 +2,16 @@
 
 ::
 
-    CALL rayft.follow.begin    here: clients cannot write any more
-    BACKUP, RESTORE            the copy, which says where the change log stood
+    CALL rayft.follow.begin    standby: clients cannot write any more
+    BACKUP, RESTORE            copy the graph, with its position in the change log
     again and again:
-      db.cdc.current           here: the newest transaction
-      rayft.changes.records    there: those behind it
-      CALL rayft.follow.apply  here: apply them, if they come next
+      db.cdc.current           standby: read the newest applied transaction
+      rayft.changes.records    source: fetch the transactions after that one
+      CALL rayft.follow.apply  standby: apply them, if they come next
 
-Nothing is remembered in this process. The position is a part of the graph here, and changes with
-it. So whichever process fails, on either side or in between, no transaction is left out or applied
-twice.
+This process keeps no replication state. The position in the change log is stored in the standby's
+graph, and changes atomically with it. So whichever process fails, no transaction is skipped or
+applied twice.
 
 The source's followers are asked first, to spare its leader. But a follower may be dead, or behind
 the standby, so a failed request is retried at the leader. The position is always read from the
@@ -150,8 +150,8 @@ class Standby:
         with temporary_file() as file:
 
             def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
-                # Any server may make the backup if it already captures changes. Otherwise
-                # ``_current`` raises.
+                # The backup must come from a server on which change capture is already on.
+                # ``_current`` raises an error on any other server.
                 if not is_stopped:
                     _current(session, timeout)
                 rows = session.run("BACKUP DATABASE", BackupRequest().parameters())
@@ -262,7 +262,8 @@ class Standby:
             values = {"from": since, "records": records}
             self._run(self._target, "CALL rayft.follow.apply($from, $records)", values)
         except Neo4jError as error:
-            # An attempt whose answer was lost may have been committed after the position was read.
+            # An earlier call, whose answer was lost, may have committed after ``since`` was read.
+            # The position has then moved on, and this error is harmless.
             late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self.position() != since
             if not late or not self.followed():
                 raise

@@ -12,7 +12,8 @@ from rayft.actors.tools.client.display.warned import is_warning, warn_of
 
 __all__ = ["WriteSummary", "WriteTally"]
 
-# A limit is needed because a warning may contain values, and so differ in each batch.
+# The most notifications that are kept. A warning may contain values, so each batch could add a new
+# one.
 _NOTIFICATIONS_MAX: Final = 100
 
 
@@ -68,7 +69,7 @@ class WriteTally:
             warnings.warn(text, stacklevel=4)
 
     def finish(self, statement: str) -> WriteSummary:
-        """Show or log the warnings that are left, as those of a query, and return the summary."""
+        """Report the remaining warnings in the same way as a query's, and return the summary."""
         notes = list(self.notifications.values())
         if self.lacking is None and self.counts["rows"]:
             late = _lacking(statement, self.columns)

@@ -29,7 +29,7 @@ __all__ = ["Preview", "result_html", "result_text", "table_html"]
 
 _TABLE_ROWS_MAX: Final = 25
 _CELL_CHARS_MAX: Final = 200
-# A plan is wider than most cells, and its lines must not wrap.
+# A query plan is often wider than the notebook's cell, so it scrolls instead of wrapping.
 _PLAN_STYLE: Final = "white-space:pre;overflow-x:auto;line-height:1.25;margin:4px 0"
 
 

@@ -92,7 +92,10 @@ class MappingDraft:
         return [name for _, _, name in sorted(ranked)]
 
     def natural_key(self, others: list[MappingDraft]) -> str:
-        """The first column of a table without a key, if other tables may refer to it."""
+        """Return the first column if it can serve as the key of a keyless table, or else "".
+
+        Its values must be unique text, and it must not look like a reference to another table.
+        """
         first = "".join(self.plain_columns[:1])
         if self.key or self.key_is_given or first not in self.id_columns:
             return ""
@@ -110,8 +113,8 @@ class MappingDraft:
         if not own or self.profile.is_neo4j:
             return ()
         place = self.plain_columns.index(own)
-        # A table that extends the owner one-to-one also has unique values, but never more rows. So
-        # the larger table wins.
+        # If the column is unique in two tables, the larger table owns it. The other one is a
+        # one-to-one extension, which cannot have more rows.
         is_unique = self.profile.distinct_share(own) > 0.9
         count = table.row_count if is_unique and not place else 0
         return is_unique, count, -len(self.subject), -place, table.row_count
@@ -145,7 +148,7 @@ class MappingDraft:
         return key if is_owner and own >= foreign and is_contained else ()
 
     def numbering(self) -> tuple[str, ...]:
-        """A key made of a foreign key and a column that numbers rows within it; empty if none."""
+        """Find a key of a foreign key and a counter, like (order_id, line_no); empty if none."""
         referring = {name for one in self.references.values() for name in one.columns}
         numbers = [n for n in self.id_columns if names.may_number_rows(n) and n not in referring]
         keys = ((*one.columns, number) for one in self.references.values() for number in numbers)

@@ -1,8 +1,9 @@
 """Finds the types that properties have in the graph, so that a re-import of a table keeps them.
 
 A type constraint takes precedence. Without one, the most common type among the property's oldest
-values is used. These may have mixed types, because a cell that did not fit its column kept its own
-type. A value that looks like such a cell counts only if the oldest value has the same type.
+values is used. That sample may contain outliers, such as "x5" among integers, because a cell that
+does not fit its column keeps its own type. A possible outlier is counted only if the very oldest
+value has the same type.
 """
 
 from __future__ import annotations

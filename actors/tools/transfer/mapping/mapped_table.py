@@ -197,8 +197,9 @@ class MappedTable:
     def _blocks(self, *, are_cut: bool) -> Iterator[TableBlock]:
         """Yield the table's blocks. ``are_cut`` splits large ones into ``BLOCK_ROWS`` rows each.
 
-        Each block yields its filled foreign keys and then its empty ones, so the block size
-        determines the order of rows. Resuming an import of an earlier release needs the same order.
+        Within each block, rows with a foreign key value are imported before rows without one. So
+        the block size affects the order of rows, which must stay the same in order to resume an
+        import that an earlier release began.
         """
         for block in self.table.blocks():
             if self.mapping.skip_footer and ends_in_footer(block):

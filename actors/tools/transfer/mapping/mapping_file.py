@@ -151,7 +151,7 @@ class MappingFile:
     def _inputs(
         self, given: Sequence[Location]
     ) -> Iterator[tuple[list[Location], list[_TableEntry]]]:
-        """Yield each input with the entries whose tables it may have."""
+        """Yield each input to open, with the mapping file's entries that may apply to it."""
         for location in given:
             own = [entry for entry in self._entries if entry.files == (str(location),)]
             yield [location], own or self._entries

@@ -65,7 +65,7 @@ class TableProfile:
         self._is_read = False
         self._guesses: dict[
             str, tuple[TypeGuess, ImportColumn]
-        ] = {}  # with the column of the header
+        ] = {}  # each column's guess, and the column as its header declares it
         # The decimal separators and date orders that some column shows unambiguously.
         self._settled: set[str] = set()
         self._type_notes: dict[str, str] = {}
@@ -98,7 +98,7 @@ class TableProfile:
         if not self.is_neo4j:
             self._refuse_missing_header()
             self._read()
-        self.notes[:0] = table.notes  # reading may have added some
+        self.notes[:0] = table.notes  # ``_read`` may have added notes to the table
         self.dated |= {name for name, column in self.columns.items() if "date" in column.type}
 
     @cached_property
@@ -382,7 +382,8 @@ def _header(named: NamedTable, options: MappingOptions) -> list[ImportColumn]:
     cells = zip(table.raw_header, table.header, strict=True)
     header = [None if name in renamed else cell for cell, name in cells]
     if _is_gremlin(named, options):
-        kept = zip(table.raw_header, header, strict=True)  # ~from tells edges from vertices
+        # Keep ``~from`` even if a flag renames it, because it marks the file as one of edges.
+        kept = zip(table.raw_header, header, strict=True)
         header = [raw if (raw or "").strip() == "~from" else cell for raw, cell in kept]
         return parse_gremlin_header(header, table.origin, options.reading)
     columns = parse_header(header, table.origin, options.reading, exact=not table.is_typed_in)

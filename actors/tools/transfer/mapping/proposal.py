@@ -460,7 +460,7 @@ class _Proposer:
             targets = self._targets
             if is_key or (has_declarations and table.foreign_keys is not None):
                 targets = [t for t in targets if t.is_key and evidence.naming(t) == 3]
-            # Of two tables with the same key, prefer the one that the key is named after.
+            # A table's own key is a foreign key only if it is named after the target table.
             if is_key:
                 targets = [t for t in targets if names.likeness(column, t.subject) == 3]
             verdict = judge_foreign_key(evidence, targets)

@@ -150,7 +150,10 @@ class Evidence:
         return found
 
     def is_scale(self, target: Target) -> bool:
-        """Whether a few small numbers recur, as ratings do, while the target has many ids."""
+        """Whether the column looks like a rating scale, and not like references to ``target``.
+
+        That is so if it repeats a few integers that are far below the target's row count.
+        """
         samples = self.profile.samples[self.column]
         if not all(map(str.isdecimal, samples)) or self.profile.table.row_count < 2 * len(samples):
             return False

@@ -26,7 +26,8 @@ class RefreshRows:
     """New or changed input rows that share their labels or type, and their columns."""
 
     names: tuple[str, ...]
-    ids: IntArray  # the entity that each row changes; from ``NEW`` on for new entities
+    # The id of the entity that each row changes. New entities have provisional ids from ``NEW`` on.
+    ids: IntArray
     ends: Sequence[IntArray]
     properties: dict[str, Vector]
     # For each property, a mask of the rows whose stored value must be overwritten.

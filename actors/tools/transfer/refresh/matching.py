@@ -157,7 +157,10 @@ class Matcher:
     def _read(
         self, ids: IntArray, ends: Sequence[IntArray], columns: Sequence[str], key: Sequence[str]
     ) -> tuple[IntArray, list[Hashable]]:
-        """The hashes of stored cells as a matrix, and the identity of each of its rows."""
+        """Read stored entities. Returns a matrix of their values' hashes, and their identities.
+
+        An identity consists of the ids of the end nodes, if any, and the key.
+        """
         cells, found = np.empty((len(ids), len(columns)), np.int64), []
         for rows, page in read_pages(self._database, ids, columns, of_nodes=self._of_nodes):
             for number, vector in enumerate(page):

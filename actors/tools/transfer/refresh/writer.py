@@ -79,7 +79,7 @@ class DifferenceWriter:
         self._for_each(f"{_EACH_NODE} REMOVE n:{quoted_name(label)}", ids)
 
     def _update_all(self, groups: list[RefreshRows], handovers: Handovers, delete: str) -> None:
-        """Update stored entities, and so free all unique values that new ones take over."""
+        """Update the stored entities, which releases the unique values that new entities need."""
         self._for_each(delete, np.array(sorted(handovers.deleted), np.int64))
         for label, nodes in handovers.unlabelled.items():
             self._remove_label(label, np.array(sorted(nodes), np.int64))

@@ -25,9 +25,9 @@ from rayft.graph.storage.base.keys import INT64_MAX, INT64_MIN
 
 __all__ = ["BYTES", "DECIMAL", "FLAG", "OTHER", "TIME_SPAN", "CellReader", "SourceType"]
 
-# Types of sources, besides those of ``typed_text.py``.
+# Column types that occur in external sources, in addition to those of ``typed_text.py``.
 DECIMAL: Final = "decimal"
-BYTES: Final = "bytes"  # in hexadecimal after \x
+BYTES: Final = "bytes"  # binary data as hexadecimal text with the prefix \x
 FLAG: Final = "flag"  # an integer whose 0 and 1 are Booleans
 TIME_SPAN: Final = "time span"  # a time of day, or a duration if negative or 24 hours or more
 OTHER: Final = "other"  # the graph has no such type

@@ -67,7 +67,8 @@ class Downloads:
     def _list(self, address: SourceAddress) -> Path:
         top = f"{address.host}{address.path}".rstrip("/")
         is_file = False
-        with suppress(FileNotFoundError, PermissionError):  # the listing then gives the reason
+        # If this check fails, the listing below reports why.
+        with suppress(FileNotFoundError, PermissionError):
             is_file = not address.path.endswith("/") and self._s3.info(top)["type"] == "file"
         keys = [top] if is_file else self._s3.find(top)
         if not keys:

@@ -143,7 +143,8 @@ class PostgresConnection:
     def begin_snapshot(self, relations: Sequence[Relation]) -> None:
         statements = ["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"]
         statements += [f"SET LOCAL {name} = '{value}'" for name, value in _SETTINGS.items()]
-        # After a TRUNCATE, a table looks empty even to older snapshots. So the locks come first.
+        # Lock the tables before the snapshot is taken. A concurrent TRUNCATE would make a table
+        # look empty even to an older snapshot.
         if locked := [relation.sql for relation in relations if relation.is_lockable]:
             statements.append(f"LOCK TABLE {', '.join(locked)} IN ACCESS SHARE MODE")
         for statement in statements:

@@ -119,7 +119,7 @@ class SpooledTable(Table):
             yield joined(waiting)
 
     def _first_numbers(self, piece: Any) -> list[Any]:
-        """The cells of the first row, without any conversion that could cause a note."""
+        """Return the first row's cells, skipping conversions that could add a note for users."""
         pairs = zip(self._readers, self._packed(piece.slice(0, 1)).columns, strict=True)
         return [reader.cells(column, keeps_text=True) for reader, column in pairs]
 

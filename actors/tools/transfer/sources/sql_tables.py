@@ -37,7 +37,8 @@ class Relation:
     name: str
     sql: str  # the SQL after FROM
     qualified_name: str = ""
-    why_left_out: str = ""  # the category, such as "views", that is skipped unless named
+    # If this relation is imported only when the user names it: its category, such as "views".
+    why_left_out: str = ""
     is_lockable: bool = False
     note: str = ""
     primary_key: tuple[str, ...] = ()

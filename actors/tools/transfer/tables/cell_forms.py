@@ -25,7 +25,8 @@ def _decimal(point: str, comma: str) -> str:
     return rf"[-\u2212]?(?:{whole}(?:{point}\d+)?(?:[eE][+-]?\d+)?|inf|Infinity|NaN)"
 
 
-# Maps (type, convention) to the pattern that all cells must match. The first form that fits wins.
+# A form is a (type, convention) pair. ``_FORMS`` maps each form to the pattern that all cells of a
+# column must match. The first matching form wins.
 Form = tuple[str, str]
 _FORMS: Final[dict[Form, str]] = {
     ("long", ""): rf"[-\u2212]?(?:0|[1-9]\d{{0,17}}|[1-8]\d{{18}}|{_UNBROKEN})",

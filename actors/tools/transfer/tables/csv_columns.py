@@ -185,7 +185,8 @@ class ImportColumn:
         kinds = types_of_text(cell, self.reading)
         if kinds == ["double"] and self.type != "double" and self._is_code(cell):
             return cell
-        # The parsers of numbers and dates also accept text that is neither, such as 007 or 2024.
+        # Try the column's own type first only where that is safe. The parsers are lenient: they
+        # would read 007 as a number, and 2024 as a date.
         is_date = self.type in kinds or (not kinds and _ISO_DAY.match(cell))
         if self.type not in _NUMBERS and (is_date or self.type not in _DATED):
             kinds.insert(0, self.type)
@@ -279,8 +280,8 @@ def parse_header(
     """Parse a header in the style of ``neo4j-admin`` into its columns.
 
     Args:
-        exact: no blanks were added around names, as people do. So it is in files that say
-            ``ESCAPED``, too.
+        exact: keep blanks around names, instead of stripping them as padding. This is implied if
+            the header has the marker column ``ESCAPED``.
 
     Raises:
         FileProblem: a type is unknown, or two columns have one name.
@@ -314,7 +315,7 @@ def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
     base = kind.removesuffix("[]")
     known = "boolean" if base.lower() == "bool" else base.lower()  # Neptune writes Bool
     if known not in TYPES:
-        if " " in text or not name:  # "Time: start" is a name
+        if " " in text or not name:  # in "Time: start", the colon is part of the name
             return ImportColumn(text, "", "string", reading=reading)
         raise FileProblem(
             f"{file}: the type {kind!r} of column {text!r} is unknown; the valid ones are "

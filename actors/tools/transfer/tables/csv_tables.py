@@ -87,7 +87,8 @@ class CsvTable(Table):
         # Spreadsheets write semicolons where the comma is the decimal separator.
         self.decimal_is_unknown = self._layout.delimiter == ";"
         self.delimiter = layout.delimiter
-        # Without a backslash, "csv" is only the default: the next file may show another dialect.
+        # Leave the dialect undecided if it is "csv" only for lack of backslashes. A later file that
+        # uses the saved mapping may reveal another dialect.
         names = {found.name for found in self._dialects}
         is_decided = names != {"csv"} or any(file.has_backslashes for file in self._files)
         self.dialect = names.pop() if is_decided and len(names) == 1 else ""

@@ -130,7 +130,8 @@ class CsvWriter:
                 table.types[name] = kind
                 table.places.setdefault(name, len(table.places))
         if not self._raw and any(name != name.strip() for name in key[1:]):
-            table.escaped = True  # the marker keeps an import from trimming these names
+            # The ``ESCAPED`` marker column keeps an import from trimming these labels or types.
+            table.escaped = True
         texts, last = [ids, ",", self._cell(names, table)], -1
         for place, value in sorted([(table.places[name], v) for name, v in properties.items()]):
             texts += "," * (place - last), "" if value is None else self._cell(value, table)

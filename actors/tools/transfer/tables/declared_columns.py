@@ -33,7 +33,8 @@ def with_declared_type(column: ImportColumn, wanted: str) -> ImportColumn:
     given = {field.name: getattr(column, field.name) for field in fields(ImportColumn)}
     member_type = wanted.removesuffix("[]") if wanted.endswith("[]") else ""
     declared = _DeclaredColumn(**given, member_type=member_type, has_integers=column.type == "long")
-    # If a source has lists of its own, its text is not split into members.
+    # Keep the column's type if it is already right, or if the file format has real lists. In such a
+    # format, a text cell must not be split into list members.
     if wanted == column.type or (member_type and column.type in (NATIVE, JSON)):
         return declared
     # Only the lenient conversion reads every whole float in a text, such as 1.2e7, as an integer.
@@ -64,7 +65,8 @@ class _DeclaredColumn(ImportColumn):
 
     def vector(self, cells: Sequence[Any], nested: bool = False) -> tuple[Vector, dict[int, str]]:
         if isinstance(cells, TypedCells) and self.member_type not in ("", "double"):
-            cells = list(cells)  # the lists of a typed vector hold floats
+            # ``TypedCells`` holds list members as floats, so convert the cells one by one.
+            cells = list(cells)
         return super().vector(cells, nested)
 
     def _parsed_at_once(self, cells: Sequence[Any], text: str | None) -> Vector | None:

@@ -144,7 +144,8 @@ def _names_by_position(links: Any, nodes: Any) -> bool:
         return False
     cells = [link.get(end) for link in links for end in _ENDS]
     texts = [id_text(cell) for cell in cells if isinstance(cell, int | float | str)]
-    ends = [text for text in texts if text.isdecimal()]  # the import reports any others
+    # Ends that are not numbers are ignored here. The import reports them later.
+    ends = [text for text in texts if text.isdecimal()]
     if 2 * len(ends) <= len(cells) or not set(map(str, range(len(nodes)))).issuperset(ends):
         return False
     for name in nodes[0]:

@@ -61,7 +61,7 @@ _DECIMALS: Final = frozenset(".,")
 _FAMILIES: Final = (
     ("long", "double"),
     ("date", "localdatetime"),
-)  # types with the same conventions
+)  # the types in each family share a decimal separator or a date order
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +83,7 @@ class TypeGuess:
     def __init__(self, table: Table, nulls: frozenset[str] | None) -> None:
         self._table = table
         self._given_nulls = nulls
-        # JSON and databases have numbers of their own, but no dates.
+        # In JSON and databases, numbers are already typed, so text is only tested for dates.
         self._forms = [form for form in PATTERNS if table.is_typed_in or "date" in form[0]]
         self._marks: set[str] = set()
         self._natives: set[type] = set()
