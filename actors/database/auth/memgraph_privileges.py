@@ -118,10 +118,10 @@ def translated(
 def _narrowing(
     own: Iterable[RolePrivilege], counted: set[RolePrivilege]
 ) -> Iterator[RolePrivilege]:
-    """Yield a user's direct grants on labels, in a database that only a role gives access to.
+    """Yield a user's direct grants on labels, for a database accessed only through a role.
 
-    As elsewhere, a rule for a label overrides the rules for ``*``. But here it can only narrow
-    them, and never allows more than they do.
+    A rule for a label normally overrides the rules for ``*``. In such a database, a direct grant
+    may only reduce what the ``*`` rules in ``counted`` allow, and never adds to it.
     """
     ruled = {(one.element, one.name) for one in counted}
     for_all = {(one.element, one.key) for one in counted if not one.name}

@@ -127,9 +127,10 @@ class Allowed:
 
 
 class Permissions:
-    """The permissions of a holder of roles. With ``home_dropped``, grants ON HOME are ignored.
+    """The combined permissions of a user's roles.
 
-    ``own`` are the privileges that the holder has without a role.
+    ``own`` holds the privileges that were granted directly to the user. With ``home_dropped``,
+    grants ON HOME are ignored.
     """
 
     def __init__(

@@ -125,9 +125,9 @@ def decide_access(
 def _copies(
     request: AccessRequest, pairs: Sequence[_Pair], directory: DatabaseDirectory
 ) -> Iterator[_Pair]:
-    """Yield the other databases that hold a graph of the backup, each with its backup record.
+    """Yield (backup record, database) for copies of the backup's graphs that are not in ``pairs``.
 
-    They may have been restored before the roles were.
+    A copy is recognized by its UUID. It may have been restored earlier, before the roles were.
     """
     by_uuid: dict[str, list[DatabaseRecord]] = {}
     for record, _ in request.databases:

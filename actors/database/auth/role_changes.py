@@ -278,9 +278,10 @@ def _subject(change: ChangePrivileges, one: RolePrivilege) -> tuple[object, ...]
 
 
 def _granted_singly(named: _Privileges, held: Collection[RolePrivilege]) -> _Privileges:
-    """Find the permissions that every label of a list holds through a separate rule.
+    """Find the per-label rules in ``held`` that together equal a grant on a list of labels.
 
-    Format 6 stored a rule for a list of labels as one rule for each label.
+    Format 6 stored a rule for a list of labels as one rule for each label. A permission is included
+    only if every label of the list has such a rule.
     """
     singles = [structs.replace(one, label_set="") for one in named if not one.denied]
     incomplete = {one.key for one in singles if one not in held}
@@ -347,7 +348,7 @@ def _user_meant(change: ChangePrivileges, users: Users, name: str) -> User | Non
 def _privileges_of(
     change: ChangePrivileges, directory: DatabaseDirectory
 ) -> tuple[RolePrivilege, ...]:
-    """The single privileges that a statement names."""
+    """Expand a statement into one privilege per database, element kind, name and property key."""
     action = PrivilegeAction(change.action)
     if "" in (*change.names, *change.keys):
         raise refused("The name of a label, a type, a key or a user cannot be empty")

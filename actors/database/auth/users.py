@@ -198,7 +198,7 @@ class Users:
         return self._by_login.get(login)
 
     def of_token(self, name: str, roles: tuple[str, ...]) -> User:
-        """The user that a token names, who is not stored."""
+        """Build the ``User`` for a client that logged on with a token. It is never stored."""
         own_id = user_id(name, _OF_TOKEN) if name in self.retired else ""
         return User(name, "", NOBODY, roles, id=own_id)
 

@@ -22,7 +22,8 @@ class GroupRecord(Struct, frozen=True, omit_defaults=True):
     number: int
     uuid: str = ""
     founders: tuple[int, ...] = ()  # the voters with which its log begins
-    servers: tuple[int, ...] = ()  # the hosts that are to run it; the first one should lead
+    # The ids of the hosts that should run this group. The first of them should lead.
+    servers: tuple[int, ...] = ()
     # Whether the group's log already holds its members and a copy of the shared state.
     started: bool = False
     draining: bool = False  # the group gets no new databases
@@ -45,13 +46,14 @@ class Move(Struct, frozen=True, omit_defaults=True):
 
 
 class Catalog(Struct, frozen=True, omit_defaults=True):
-    """The groups of a cluster, and the hosts of the further ones."""
+    """A cluster's Raft groups, and the hosts of all groups other than the first."""
 
     groups: tuple[GroupRecord, ...] = (GroupRecord(FIRST_GROUP),)  # by ascending number
     addresses: dict[int, str] = {}  # host:rpc_port by server id; never changed in place
     next_group: int = 1
-    # The first group's log index of the last change of the shared state, and that group's id.
-    # Both are set when the change is applied, from the first CREATE GROUP on.
+    # ``version`` is the index, in the first group's log, of the last change to the shared state.
+    # ``cluster_id`` is the first group's id. From the first CREATE GROUP on, both are set whenever
+    # such a change is applied.
     version: int = 0
     cluster_id: str = ""
     # For each cluster id that a recovery has replaced: the lowest database number that the recovery

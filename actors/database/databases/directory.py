@@ -157,12 +157,12 @@ class _StoredDirectory(Struct):
 class DatabaseDirectory:
     """The databases of a cluster, by number and by name. Any thread may read it.
 
-    ``inherited`` says that the default database had data when the cluster was upgraded to several
-    databases. Programs that fall back to it when CREATE DATABASE fails must go on doing so, until
-    the operator removes the option ``fallback`` (``changes.py``).
+    ``inherited`` says that the default database already had data when the cluster was upgraded to
+    support several databases. Some programs use the default database when CREATE DATABASE fails.
+    They must keep doing so until the operator removes the option ``fallback`` (``changes.py``).
 
-    ``group`` is the group whose directory this is. It also lists the databases of the other groups
-    in the ``catalog``, but not their branches.
+    ``group`` is the Raft group that owns this directory. The directory also lists the databases of
+    the other groups in ``catalog``, but not their branches.
     """
 
     __slots__ = (

@@ -63,7 +63,10 @@ class Quota:
         self._unchecked_bytes = 0  # the growth by small writes since then
 
     def surely_fits(self, root: Root, write_sets: Sequence[WriteSet], room: int) -> bool:
-        """Whether write sets keep a graph within ``room``. If not, ``check`` must decide."""
+        """Whether a quick estimate proves that the written graph fits in ``room`` bytes.
+
+        False does not mean that it is too large: the caller must then call ``check``.
+        """
         unchecked = self._unchecked_bytes
         for write_set in write_sets:
             if write_set.projections or write_set.has_schema or write_set.rows > _SMALL_ROWS_MAX:
@@ -112,7 +115,10 @@ class Quota:
             raise _exceeded(record, "The", size, "Delete data")
 
     def _size_beyond(self, limit: int, room: int, root: Root, growth: int) -> int:
-        """The size of a graph that has grown by ``growth`` bytes; 0 if it is within ``room``."""
+        """Return 0 if ``root`` fits in ``room`` bytes, and otherwise its size.
+
+        ``growth`` estimates the bytes that the current write has added to ``root``.
+        """
         shared, last, unchecked = shared_bytes(root), self._last, self._unchecked_bytes
         self._known_bytes, self._unchecked_bytes = inf, 0
         if shared <= room:

@@ -89,7 +89,11 @@ Reports: TypeAlias = Mapping[str, StandbyReport]  # keyed by ``StandbyReport.onl
 
 
 def with_report(reports: Reports, new: StandbyReport, directory: DatabaseDirectory) -> Reports:
-    """Add a report. One about all databases replaces the active reports about single ones."""
+    """Return ``reports`` with ``new`` added.
+
+    If ``new`` covers all databases, it also replaces the reports on single databases, except for
+    those that record a take-over.
+    """
     kept = {only: one for only, one in reports.items() if new.only or one.taken_over_at is not None}
     merged = {**kept, new.only: new}
     return {only: one for only, one in merged.items() if not only or directory.named(only)}

@@ -49,8 +49,9 @@ UNBOUND = -1
 # The gateway number of a write that the leader has started itself
 # (``state_machine/own_writes.py``).
 OWN_GATEWAY = 0
-# The idempotency keys that the Python handle makes up. They only keep a write from being done
-# twice, whereas a program may ask for the outcome of its own key even if nothing was written.
+# Matches the idempotency keys that the Python handle generates. Such a key only prevents duplicate
+# writes. A key that a program chose itself must be recorded even if nothing was written, because
+# the program may ask for its outcome.
 _GENERATED_KEY = re.compile(rb"handle-[0-9a-f]{16}-\d+")
 _MOVING = threading.Lock()  # held while any transaction changes its stage
 
@@ -180,8 +181,8 @@ class RequestContext(Struct, eq=False):
     parameters: dict[str, Any] = field(default_factory=dict)
     # Continues a request that has waited for a view (``reading.py``), in any thread.
     on_view: Callable[[RequestContext, View], None] | None = None
-    # Set for a batch of CALL { } IN TRANSACTIONS, and for the leader's own writes. It receives the
-    # reply in place of a client, and finds the result in ``result``.
+    # A callback that receives the reply instead of a client, and reads the rows from ``result``. It
+    # is set for a batch of CALL { } IN TRANSACTIONS, and for the leader's own writes.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None  # the statement's result, once it has run
     # The parts of the error; the reply has only the joined message.

@@ -81,8 +81,8 @@ __all__ = [
 ]
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
-# Servers compare digests of their databases to detect divergence. Each comparison also covers this
-# number of open databases that need not have been written.
+# Servers compare digests of their databases to detect divergence. Besides the recently written
+# databases, each comparison covers up to this many other open ones.
 _IDLE_COMPARED = 15
 # The limit on written but closed databases in each comparison, since all servers must open them.
 _CLOSED_COMPARED = 4
@@ -468,7 +468,10 @@ class ServerDatabase:
         return True
 
     def adopt_pieces(self, start: Root, equal: Root) -> None:
-        """Replace the head's pieces that are unchanged since ``start`` with those of ``equal``."""
+        """Make the head share the storage of ``equal``, a graph with the contents of ``start``.
+
+        Only the pieces of the head that have not changed since ``start`` are replaced.
+        """
         adopt_pieces(self.head, start, equal)
         self._show_head()
 
@@ -674,7 +677,10 @@ class Databases:
             self.directory = self.directory.changed(DirectoryChange((record,)))
 
     def forget_conflicts(self, oldest: Mapping[ServerDatabase, int]) -> None:
-        """Forget the conflict keys from before the ``oldest`` versions that writers still read."""
+        """Drop the conflict keys that no open transaction needs any more.
+
+        ``oldest`` maps each database to the oldest version that a write transaction still reads.
+        """
         for database in list(self.unswept):
             # Stay one call behind: a transaction that another thread is just beginning may still
             # have the view from the previous call.
@@ -847,7 +853,8 @@ class Databases:
             if (database := self._by_number.pop(number, None)) is not None:
                 self._drop(database)
             elif number in self.stored:
-                # Release 0.6.0 stored an empty graph for a database that had moved away.
+                # Remove the empty graph that release 0.6.0 stored for a database that had moved to
+                # another group.
                 self.unsaved[number] = None
 
     def _drop(self, database: ServerDatabase) -> None:

@@ -130,7 +130,8 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
 
     def call(context: Context, arguments: tuple[Any, ...]) -> Any:
         function, count = code.function, len(arguments)
-        # Up to 0.6.0, ``graph`` was an ordinary argument here, and such calls keep their meaning.
+        # Supply a ``GraphReader`` only if the call omits the ``graph`` argument. Up to 0.6.0 that
+        # was an ordinary argument, and calls that pass it must keep working.
         if has_graph and count != most and (count < required or registration.reads):
             queries = new_queries(cast(Root, context.root), cast(Budget, context.budget), None)
             try:

@@ -443,7 +443,8 @@ class Executor:
             workers=self.runtime.workers,
         )
         found = replace(found, limits=own, staleness_seconds=self._staleness_seconds(transaction))
-        # In a closed transaction, nothing would clear this reference cycle.
+        # Cache the context only while the transaction is alive. The two refer to each other, and
+        # nothing would break that cycle after the transaction has closed.
         if transaction.aborted is None:
             transaction.context = found
         return found
@@ -576,7 +577,10 @@ class Executor:
             self._send(gateway, batch)
 
     def _name_awaited(self, request: Request, reply: Reply) -> None:
-        """Tell the gateway to publish a change of the groups' shared state before it answers."""
+        """If the groups' shared state has changed, list in the reply the groups to wait for.
+
+        The gateway publishes the change to those groups before it answers its client.
+        """
         catalog = self.databases.directory.catalog
         if catalog.further and not (request.group or reply.head) and reply.status is Status.DONE:
             reply.head = awaiting_since(catalog, reply.index)

@@ -95,10 +95,10 @@ _STEP_BYTES = 512
 # A transaction that is below both this size and this age is not closed to free memory.
 _LARGE_BYTES = _MIB
 _OLD_SECONDS = 2.0
-# A statement that is stopped has freed its memory within this time.
+# The time that a stopped statement is given to release its memory.
 _FREEING_SECONDS = 0.1
-# A statement below ``_LARGE_BYTES`` is stopped if memory, once short, grows by this fraction of the
-# limit.
+# A statement that holds less than ``_LARGE_BYTES`` is stopped if the server's memory has grown by
+# this fraction of the limit since the statement first met a shortage.
 _GROWTH_PART = 0.01
 
 
@@ -306,7 +306,10 @@ class MemoryPool:
         return self._clock() - self._stopped_at < _FREEING_SECONDS or bool(self._ending_bytes())
 
     def _stop_larger(self, asking: PoolLoan, excess: float) -> None:
-        """Stop the largest transactions that hold more than a loan, if that frees enough."""
+        """Free ``excess`` bytes by stopping transactions larger than ``asking``, largest first.
+
+        None is stopped if all of them together hold less than ``excess``.
+        """
         least = max(asking.total_bytes, _LARGE_BYTES)
         larger = [
             (t, size) for t, size in self._holders() if size > least and t is not asking.transaction
@@ -442,7 +445,8 @@ class MemoryPool:
 
     def _suspects_garbage(self, resident: int, is_short: bool) -> bool:
         """Whether cycles of references, or Python's lists of free objects, may hold much memory."""
-        # After large work, free tuples lie all over the heap, and a collection is cheap.
+        # If memory use has halved since its peak, a large job has ended. Python's free list of
+        # tuples then keeps pages all over the heap in use, and a collection is cheap.
         has_halved = 2 * resident < self._peak_bytes
         self._peak_bytes = resident if has_halved else max(self._peak_bytes, resident)
         # A loan that outlives its transaction is being kept alive by a reference cycle.

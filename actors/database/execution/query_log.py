@@ -147,7 +147,10 @@ class QueryLog:
             self._add(_LoggedCall(context, query), context, reply, now)
 
     def totals_of(self, bound: Bound) -> TextTotals | None:
-        """A statement's totals, for whoever runs it without a request; None if it has none yet."""
+        """Look up a statement's totals; None if it has none yet.
+
+        This is for callers that run statements without a request, and so cannot use ``record``.
+        """
         return self._entries.get((bound.record.number, bound.query))
 
     def sweep(self, now: float) -> None:

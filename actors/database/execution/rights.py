@@ -147,7 +147,8 @@ class PrivilegeGuard:
         if type(request) is requests.BackupLog:
             self.require_everywhere(request, _P.BACKUP)
         elif type(request) is requests.QueryStatistics:
-            # One database suffices, because the answer omits those that the user may not see.
+            # SHOW TRANSACTION on any one database suffices, because the answer omits the databases
+            # that the user may not see.
             everywhere = users.permissions(user).everywhere()
             if not any(allowed.allows(_P.SHOW_TRANSACTION, "") for allowed in everywhere):
                 self.require_everywhere(request, _P.SHOW_TRANSACTION)
@@ -218,7 +219,7 @@ class PrivilegeGuard:
     def check_rights(
         self, request: Request, database: DatabaseRecord, needed: Iterable[Demand]
     ) -> None:
-        """Check all that a transaction has needed so far."""
+        """Check that the user still has all rights that the transaction has used so far."""
         for need, name in needed:
             self.authorize(request, database, need, name)
 

@@ -112,7 +112,10 @@ def _has_error_of(earlier: Trigger, later: DatabaseState) -> bool:
 
 
 def _has_backlog_of(earlier: Trigger, later: DatabaseState) -> bool:
-    """Whether runs of the ``earlier`` backlog still wait. A busy trigger always has newer ones."""
+    """Whether any trigger run that was queued in ``earlier`` is still queued in ``later``.
+
+    Runs that were queued since then are ignored, because a busy trigger always has some.
+    """
     trigger = later.root.triggers.by_name.get(earlier.name)
     last = earlier.dequeued + len(earlier.backlog)
     return trigger is not None and bool(trigger.backlog) and trigger.dequeued < last

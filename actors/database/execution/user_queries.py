@@ -128,7 +128,8 @@ class UserQueries:
         try:
             while self._streaming:
                 self._streaming.pop().buffer()
-            # The relationships that the write deletes can be read only after its last row.
+            # Run the write to its end before converting any row to Python values. The relationships
+            # that it deletes become readable only after its last row.
             found = UserCursor(
                 ([row] for row in rows_of(execution, prepared, parameters)), self._budget
             )

@@ -81,8 +81,8 @@ def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str
     if cluster_id and (former := before.directory.catalog.cluster_id) not in ("", cluster_id):
         recovered = catalog.recovered | {former: before.directory.next_number}
         catalog = structs.replace(catalog, recovered=recovered)
-    # Users' home databases may change along with these records, but that affects only the same
-    # groups.
+    # Only the groups that hold the changed databases must apply this entry. It may also change
+    # users' home databases, but that concerns no other groups.
     if records.stored or records.dropped:
         numbers = (*records.dropped, *(record.number for record in records.stored))
         earlier = filter(None, map(before.directory.numbered, numbers))
@@ -192,9 +192,10 @@ def _records(before: DatabaseDirectory, after: DatabaseDirectory) -> DirectoryCh
 
 
 def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
-    """Adapt a copy for a group's log; None if it is old, or builds on another version.
+    """Adapt the first group's delta ``copy`` to the receiving group's state ``own``.
 
-    Raises ``GraphError`` if it comes from another history than the group's earlier copies.
+    Returns None if the delta is not newer than ``own``, or is based on a different version. Raises
+    ``GraphError`` if it comes from another history than the group's earlier copies.
     """
     directory, version = own.directory, own.directory.catalog.version
     was, now = directory.catalog.group(copy.group), copy.catalog.group(copy.group)
@@ -237,7 +238,8 @@ def _placed(record: DatabaseRecord, directory: DatabaseDirectory, group: int) ->
     if record.lost_group and own.group != group and own.move_count < record.move_count:
         return record  # the database's group was lost, and it starts empty in another group
     if (own.group == group) != (record.group == group) and own.move_count < record.move_count:
-        raise refused(  # a move ends only after both of its groups have logged it
+        # A move ends only after both groups have logged it, so this group must have lost entries.
+        raise refused(
             f"Group {group} has lost the move of the database '{record.name}' to group "
             f"{record.group} from its log, so the groups disagree about where the database is. "
             "Drop that database, and restore a backup of it",

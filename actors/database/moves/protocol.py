@@ -108,7 +108,10 @@ class MoveAnswer(Struct, frozen=True, omit_defaults=True):
 
 
 def stage_of(transit: Transit | None, move: Move) -> MoveStage:
-    """A move's stage in a group. The ids of one group's moves rise, and they never overlap."""
+    """The stage of ``move`` in a group whose last logged move is ``transit``.
+
+    A group runs one move at a time, in ascending order of ids, so a lower id is already over.
+    """
     if transit is None or transit.move.id < move.id:
         return MoveStage.COPYING
     return transit.stage if transit.move.id == move.id else MoveStage.OVER

@@ -183,7 +183,10 @@ class Coordinator:
     # ----------------------------------------------------------------- parts go out
 
     def _assign(self) -> None:
-        """Give each worker one part more than it runs, so that it need not wait for the next."""
+        """Assign waiting parts to the least loaded workers.
+
+        A worker may get one part more than it has threads, so that it is not idle between parts.
+        """
         while self._waiting:
             here = self._slots_here()
             loads = [

@@ -88,7 +88,7 @@ class Exchange:
         )
 
     def common_view(self, transaction: OpenTransaction) -> View | None:
-        """A state that all helpers have or will have, for a transaction that has read nothing yet.
+        """Choose a snapshot that all helpers can read. The transaction must not have read yet.
 
         This is the transaction's own view, or a newer view if a helper has already applied later
         log entries.
@@ -114,7 +114,7 @@ class Exchange:
                 with suppress(Empty):
                     found = own.get(timeout=_LOOK_SECONDS)
                     return None if found is None else View(found.root, index)
-                # A follower defers applying log entries until it gets another task.
+                # Queue another task to wake a follower, which otherwise defers applying entries.
                 in_lane(views.serve)
         return None
 

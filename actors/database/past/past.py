@@ -51,8 +51,8 @@ _ROW_WORK: Final = 8
 _STEP_WORK: Final = 24
 _BYTES_PER_WORK: Final = 8
 
-# The size of each database's range of root numbers in checkpoints. A past uses one number for its
-# list of periods, and two for each period.
+# A checkpoint identifies each stored graph by a number, and each database's history has a range of
+# this many. The history uses one number for its list of periods, and two for each period.
 _NUMBERS_PER_DATABASE: Final = 2**28
 
 
@@ -72,12 +72,13 @@ class Period(Struct, array_like=True, gc=False):
 
 
 class Stay(NamedTuple):
-    """The entries of a group's log during which that group held the database."""
+    """The range of a Raft group's log indexes during which that group held the database."""
 
     group: int
     first: int
     last: int
-    shift: int  # added to the group's log indexes to get the indexes used in the past
+    # The offset that converts this group's log indexes to the indexes that ``Past`` uses.
+    shift: int
 
 
 class _StoredPast(Struct, array_like=True):
@@ -174,8 +175,8 @@ class Past:
                 kept.append(
                     encode(WriteSet(write_set.steps, triggers=changes)) if is_reencoded else encoded
                 )
-        # All servers must agree on the first state that includes triggers, so it starts a new
-        # period even if this entry has nothing to journal.
+        # All servers must agree on the first state that includes triggers. So that state starts a
+        # new period, even if this entry adds nothing to the journal.
         if work > WORK_MAX or (with_triggers and not period.has_triggers):
             self.retain(index, time_ms, root, with_triggers=with_triggers)
         elif kept:

@@ -98,7 +98,10 @@ class Pasts:
     def find(
         self, past: Past, position: PastPosition, present: Root, index: int
     ) -> PastState | Recipe:
-        """The state at a position, or how to build it. ``present`` is the graph as of ``index``."""
+        """Return the state at ``position`` if it is at hand, or else a ``Recipe`` to build it.
+
+        ``present`` is the current graph, as of the log index ``index``.
+        """
         if position.includes(*past.latest[:2]):
             fork = retained(present, with_triggers=past.periods[-1].has_triggers)
             return PastState(past, fork, past.latest, Mark(index + 1, END_OF_TIME))

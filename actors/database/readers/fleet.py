@@ -53,13 +53,14 @@ GOES_ON_SECONDS = 0.5
 # within ``YOUNG_SECONDS``.
 BACKOFF_SECONDS = (0.0, 0.0, 1.0, 5.0, 30.0, 120.0)
 YOUNG_SECONDS = 10.0
-# The pause after a reader was stopped for lack of memory, which the next one would need as well.
+# After a reader was stopped for lack of memory, no reader starts for this time. A new one would
+# need the same memory.
 NO_ROOM_SECONDS = 30.0
-# The sweeps to wait before an unwanted reader is stopped. Its report then includes the last
-# transaction that gateways sent it.
+# The number of sweeps to wait before an unneeded reader is stopped. By then, the reader's report
+# includes the last transaction that gateways sent to it.
 LEAVING_SWEEPS = 3
-# The timeout of the server's requests to its readers. A gateway waits one second for the result,
-# and the sweeps that check the timeout come twice a second.
+# The timeout of the server's requests to its readers. It is checked only twice a second, and must
+# be noticed within the one second that a gateway waits for the result.
 INFORMATION_SECONDS = 0.3
 # The lease duration that a sole voter gives its readers. It is shorter than any server restart.
 ALONE_LEASE_SECONDS = 0.25

@@ -158,7 +158,9 @@ class Reader(Keeper):
 
     def _reply(self, caller: int, replies: list[Reply]) -> None:
         if self._running and not self._transactions.all():
-            self._report()  # the client's next statement may need this reader's memory
+            # Report that this reader is idle before replying, because the client's next statement
+            # may need the memory that the server has reserved for this reader.
+            self._report()
         if caller != SERVER:
             self._links.reply(caller, replies)
             return
@@ -403,7 +405,8 @@ class Reader(Keeper):
         running = sum(one.stage is Stage.RUNNING for one in transactions)
         self._is_borrowing = is_borrowing or running > 0 or any(t.cursors for t in transactions)
         self._is_borrowing |= self.parts.helper.is_helping
-        # Otherwise the server would mistake a brief long statement for sustained load.
+        # A report that asks for memory repeats the previous count of running statements. Otherwise
+        # the server would mistake one brief statement in a query thread for sustained load.
         if not is_borrowing:
             self._running = running
         read_seconds, totals = executor.query_log.drain()
@@ -437,7 +440,8 @@ class Reader(Keeper):
 
     def _measure_lane(self, now: float) -> None:
         (then, before), used = self._swept, self.executor.runtime.thread_time()
-        if now - then >= BEHIND_SECONDS:  # ticks may have queued up
+        # Skip intervals that are too short to measure, as when queued ticks arrive together.
+        if now - then >= BEHIND_SECONDS:
             self._is_busy = used - before > BUSY_PARTS[self._is_busy] * (now - then)
             self._swept = (now, used)
 

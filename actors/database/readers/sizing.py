@@ -17,16 +17,19 @@ __all__ = ["Demand", "gateways_afforded", "gateways_wanted", "readers_max", "usa
 PLENTY = 4
 # The weight of one sample in the moving average of the readers that reads would keep busy.
 WEIGHT = 0.25
-# Subtracted from that average before rounding up, so one sample of one read starts no reader.
+# This is subtracted from the moving average before it is rounded up, so that a single read seen in
+# a single sample starts no reader.
 SLACK = 0.3
-# The utilization of each reader above which small reads get another one.
+# Another reader is wanted when small reads keep each reader busy for more than this part of the
+# time.
 BUSY_PART = 0.6
-# A gateway takes about a third of a typical small read's processor time, and none of a long one's.
+# One gateway process is started per this many cores. The gateway accounts for about a third of the
+# processor time of a typical small read, and for almost none of a long read's.
 CORES_PER_GATEWAY = 4
-# Every gateway process of a cluster watches every other one.
+# Gateway processes are limited because each one watches all others in the cluster.
 GATEWAYS_MAX = 8
-# The machine memory required per gateway process. Each process takes 50 MiB or more, out of the 10
-# % of memory that servers leave free.
+# The machine memory required per gateway process. Each process takes 50 MiB or more, which must
+# come from the tenth of the memory that servers leave free.
 BYTES_PER_GATEWAY = 2**30
 # The idle timeout: how long a reader is kept after it was last needed.
 KEPT_SECONDS = 300.0

@@ -114,9 +114,9 @@ class EnvelopeSealer:
 
     @property
     def common_format(self) -> int:
-        """The newest format that all members read, or have to read in order to take part.
+        """The newest format that all members can read. Any thread may ask.
 
-        May be asked by any thread.
+        A peer that has not announced its format counts as having the oldest one that may take part.
         """
         others = self._members - {self.server_id}
         announced = [self._formats.get(peer, formats.OLDEST_PEER) for peer in others]

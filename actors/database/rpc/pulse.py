@@ -62,7 +62,10 @@ class PulseReader:
             self._memory = mmap.mmap(file.fileno(), _FORM.size, access=mmap.ACCESS_READ)
 
     def read(self) -> Beat:
-        """Read the latest values. A concurrent write may tear them, but then there is no stall."""
+        """Read the latest values without a lock.
+
+        A concurrent write may mix old and new values, but a server that writes is not stalled.
+        """
         return Beat(*_FORM.unpack(self._memory))
 
     def is_running(self) -> bool:

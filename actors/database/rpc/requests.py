@@ -285,7 +285,7 @@ class FreeMemory(Request, tag=28):
 
 
 class EraseDeletedData(Request, kw_only=True, tag=29):
-    """Have a server erase what was deleted up to log index ``after``, or later, from its files.
+    """Have a server erase deleted data from its files, at least up to log index ``after``.
 
     The reply has the index of a clean checkpoint, and the places that may still hold deleted data.
     """

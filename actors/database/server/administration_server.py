@@ -242,7 +242,8 @@ class Administrator:
             elif isinstance(event, GatewayMet):
                 known.bolt_address, known.open = event.address, event.open
                 known.gateways.add(event.key)
-            else:  # the rightful owner of the id may still be running
+            else:
+                # A server was refused. Only note why: the real member with this id may still run.
                 known.note = event.note
 
     def connected(self, server_id: int, note: Connected) -> None:
@@ -400,7 +401,10 @@ class Administrator:
 
     @property
     def follows_log(self) -> bool:
-        """Whether ``turn`` must also be called after events that only concern writes and reads."""
+        """Whether pending statements or learners depend on the progress of the log.
+
+        If so, ``turn`` must run after every batch of events, even one of only writes and reads.
+        """
         return bool(self._pending or self._core.log.membership.learners)
 
     def turn(self, now: float) -> None:

@@ -585,7 +585,7 @@ class Assembly(Keeper):
         return 0.0
 
     def note_silent_gateway(self, name: str) -> None:
-        """Report a silent gateway to the leader, which shows it for some seconds. Thread-safe."""
+        """Have the leader show for some seconds that a gateway does not answer. Thread-safe."""
         note = ServerNote(NoteKind.STUCK, f"{name} does not answer")
         if (leader := self.replica.soft_state.leader) == self.server_id:
             self.machine.note_health(leader, note)
@@ -610,7 +610,8 @@ class Assembly(Keeper):
             if own is not None and own.witness != self.is_witness:
                 self._switch(own.witness)
             self._announce()
-        # Also refuse blocked reads here, because heartbeats come far more often than sweeps.
+        # Refuse the reads that wait behind a large log entry. Sweeps do that too, but this method
+        # runs with every heartbeat, which is far more often.
         self.machine.reading.shed()
         deadline_ms = self.core.deadline_ms
         self.mailbox.tick_at = (stalls.end_turn(deadline_ms) if stalls else deadline_ms) / 1000

@@ -547,10 +547,11 @@ def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
 
 
 def _own_bytes(branch: ServerDatabase | None) -> int:
-    """The bytes of the chunks that a branch shares with nobody. A closed one has none."""
+    """The bytes of the chunks that only this branch uses; 0 if its graph is not open."""
     if branch is None or branch.base is None or not branch.is_open:
         return 0
-    # After a restart the base stays closed, and the branch shares its chunks with the parent.
+    # Compare with the base, the state at which the branch was forked. After a restart the base
+    # stays closed, and the branch shares its chunks with the parent instead.
     other = branch.base if branch.base.is_open else branch.parent
     shared = other.recent_root() if other is not None and other.is_open else Root.empty()
     return own_bytes(shared, branch.recent_root())

@@ -237,7 +237,8 @@ class RaftServer:
             self._drain()
         if self._committed is not core.log.membership:
             self._note_committed()
-        # The event may be a tick, so publish a sole voter's renewed lease to the readers.
+        # If this server is the only voter, a tick among the events has renewed its read lease.
+        # Publish the lease to the reader processes.
         if self._news:
             self._post(())
         return self._news

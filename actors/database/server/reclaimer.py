@@ -159,9 +159,8 @@ class Reclaimer:
     def _after_snapshot(self) -> None:
         """Release the memory that a snapshot has freed.
 
-        An embedded database also releases the mapped pages that a bulk load has touched.
-
-        The merges of a load read many mapped blocks once, which are garbage afterwards.
+        An embedded database also releases its mapped pages after a bulk load. The load's merges
+        read many mapped blocks once, and never need them again.
         """
         self._pool.note_freed()
         if self._pool.has_program and self._clock() < self._last_due < inf:
@@ -210,7 +209,8 @@ class Reclaimer:
             # Data that branches still read is not garbage, and compaction would duplicate it.
             is_thorough = thorough and not databases.directory.branches_of(database.record)
             if long_writes.of(database) and not (thorough or self._pool.refusing):
-                # Long writes compact their own forks. Here their new values would count as garbage.
+                # Postpone the compaction, which would count a running long write's new values as
+                # garbage. Such a write compacts its own fork of the graph.
                 waiting[database] = None
                 continue
             is_large = takes_long(database.head)
@@ -245,7 +245,7 @@ class Reclaimer:
             return thorough or self._clock() < until
 
         opened = dict.fromkeys(replica.databases.open)
-        # A branch that is only read keeps sharing its chunks.
+        # Skip branches that were opened but not written, so that they keep sharing their chunks.
         new = [one for one in opened if thorough or one not in self._seen_open]
         asked = dict.fromkeys([one for one in new if not one.record.is_branch])
         asked = self._packing | replica.databases.uncompacted | asked

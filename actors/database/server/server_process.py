@@ -100,7 +100,8 @@ class ServerProcess:
         self._incarnation = 0
         self._has_ticked = False  # whether a tick has arrived as a Ray actor call
         self._verdict: dict[str, str] | None = None
-        self._removal = ""  # the text of a removal that the catalog has not confirmed
+        # The notice of this server's removal, kept until the catalog confirms the removal.
+        self._removal = ""
         # The servers that were refused as removed, but may yet be added.
         self._turned_away: dict[int, Introduction] = {}
         self._refused_by: dict[int, str] = {}
@@ -314,12 +315,14 @@ class ServerProcess:
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
             return
         if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
-            # The old servers continue without this one.
+            # The cluster's release is too old for this server, so it stops and the others go on.
             self._end(OUTDATED, skipped_text(server_id))
             return
         if sender.is_outdated(newcomer.format):
             text = outdated_text(newcomer.format, sender.format_in_force)
-            # A refusal ends the whole host, whose own groups may still have the older format.
+            # The first group does not refuse a host that is a member of other groups only. That
+            # would stop all servers of the host, although their groups may still use the older
+            # format.
             if self._settings.group or not self._is_only_in_further_groups(server_id):
                 self._refuse(newcomer, OUTDATED, text)
             return

@@ -304,7 +304,8 @@ class MachineThread:
         has_room = self._run_bytes < bytes_max and len(run) < RUN_ENTRIES_MAX
         is_long = self._run_bytes > LONG_RUN_BYTES and not self.machine.replica.leading_term
         self.lane.submit_later(partial(self._apply, run), is_long=is_long)
-        # Checked last, so that a read which begins to wait meanwhile finds the task in the lane.
+        # Check for waiting reads only after queuing the task. A read that arrives after this check
+        # is then queued behind the task.
         if not (has_room and self.machine.may_put_off(entries)):
             self._run = deque()
             self.lane.submit(lambda: None)
@@ -412,7 +413,8 @@ class MachineThread:
     def _save_once_more(self) -> bool:
         """At shutdown, begin a snapshot if one is wanted; return whether one will come.
 
-        An owed snapshot may need an empty entry, which only a single server is sure to commit.
+        If the log has not grown since the last snapshot, a new one needs an empty log entry first.
+        Shutdown waits for that only in a cluster of one server, where the entry is sure to commit.
         """
         self._note_built_indexes()
         self._maybe_save()
@@ -440,8 +442,8 @@ class MachineThread:
         def task() -> None:
             self._ending = True
             replays = not isinstance(self.machine, WitnessMachine)
-            # A single entry after the snapshot keeps a whole segment of the log, which each start
-            # reads.
+            # A server without followers takes a snapshot even for a short log. One entry after the
+            # last snapshot would keep a whole log segment on disk, which each start reads.
             frees_log = not self.may_have_followers and (self.saved_count or self._saving)
             if self._compaction.leaves_much or frees_log:
                 self._wanted = self.machine.replica.applied_index

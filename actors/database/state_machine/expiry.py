@@ -260,7 +260,8 @@ class Expiry:
         outcome: Result | GraphError | None,
     ) -> None:
         del self.writing[database]
-        if outcome is None:  # the next sweep restarts, if this server still leads
+        if outcome is None:
+            # The outcome is unknown. If this server still leads, the next sweep restarts the run.
             return
         if isinstance(outcome, Result):
             assert outcome.counters is not None, "the statement writes"
@@ -285,7 +286,8 @@ class Expiry:
             refused.retry_at = min(refused.retry_at, now + pause)
         if has_given_up:
             ended = _Ended(run.moment, refused, now + RETRY_SECONDS)
-        else:  # the head may have writes that will be undone
+        else:
+            # Record no version (-1) if the head has uncommitted writes, since they may be undone.
             version = database.version if database.version == database.view_version else -1
             ended = _Ended(run.moment, refused, -inf, version, ttl.next_expiry(database.head))
         self._ended[database] = ended

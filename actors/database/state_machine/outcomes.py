@@ -180,7 +180,8 @@ class OutcomeTable:
     def _hear(self, key: int, identity: int, index: int) -> _GatewayOutcomes:
         gateway = self._gateways.get(key)
         if gateway is None:
-            # This gateway may have been evicted. Its ids rise, so only lower ones are in doubt.
+            # This gateway's earlier outcomes may have been evicted. Its request ids only increase,
+            # so only the ids below the current one must count as forgotten.
             gateway = self._gateways[key] = _GatewayOutcomes(
                 identity if self._forgot_gateways else 0
             )

@@ -322,7 +322,7 @@ def _hand_out(context: RequestContext, view: View) -> None:
 
 
 def _bookmark(context: RequestContext) -> int:
-    """The log index that a request's view must include; 0 if the leader serves it anyway."""
+    """The log index that a request must wait for; 0 for a request that only the leader serves."""
     request: Any = context.request
     return request.bookmark if request.read_only or type(request) is Backup else 0
 

@@ -149,7 +149,8 @@ class Replica:
         self.last_write_index = 0  # the index of the last write to any graph, even a dropped one
         self._fragments: list[bytes] = []
         # Write sets of entries up to this index may be buffered and applied together. The caller
-        # reads no graph until then, except after a command other than a transaction.
+        # promises to read no graph before this index is applied, except directly after a command
+        # that is not a transaction.
         self.gathers_until = 0
         self._gathered = PendingWriteSets()
         self._listener: Callable[[], None] | None = None
@@ -227,7 +228,7 @@ class Replica:
 
     @property
     def whole_index(self) -> int:
-        """The newest applied index after which no entry needs an earlier entry's bytes."""
+        """The newest applied index that is not inside a fragmented command or a staged write."""
         return self.staged.after if self.staged.size else self.command_index
 
     # ----------------------------------------------------------------- the log
@@ -454,7 +455,9 @@ class Replica:
                     database.reset(database.record, self.restore_parts.branch(top, lend))
                     parent.note_branch_ids(database.view())
                 self.databases.describe(branch, branch.view())
-        if parent.ids is not None:  # the leader has held all writes for this entry
+        # The leader skips the ids that the branches use. No write can have committed one of them,
+        # because the leader blocked all writes until this entry.
+        if parent.ids is not None:
             parent.ids.skip_to(*parent.branch_ids)
         for record in branches.change.stored:
             self._begin_past(record.number)

@@ -244,7 +244,7 @@ class StateMachine:
 
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
         """Undo a proposal that Raft has refused to append, and those that build on it."""
-        # Otherwise the proposal is already undone, and no pending one builds on it.
+        # A proposal that is no longer pending was already undone, with all that built on it.
         if self.replica.is_pending(token):
             self._restorer.lose()
             self.writer.refused(token, reason)

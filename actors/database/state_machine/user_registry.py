@@ -63,9 +63,12 @@ def users_change(
     for action in privileges_for(change):
         guard.require(request, action)
     if isinstance(change, ChangePrivileges) and replica.format < formats.MEMGRAPH_PRIVILEGES:
-        change = replace(change, of_memgraph=False)  # REVOKE DATABASE must not wait for an upgrade
+        # Fall back to the older form, so that REVOKE DATABASE works before all servers are
+        # upgraded.
+        change = replace(change, of_memgraph=False)
     if isinstance(change, ChangePrivileges) and replica.format < formats.LABEL_SETS:
-        change = replace(change, is_label_set=False)  # a denial must not wait for an upgrade
+        # Fall back to one rule per label, so that DENY works before all servers are upgraded.
+        change = replace(change, is_label_set=False)
     asker, has_ids = users.logged_in(request.login), replica.format >= formats.IDENTITIES
     unique = unique_text(replica.cluster_id, unique) if has_ids else ""
     decided = decide(change, users, replica.databases.directory, asker, unique)

@@ -65,7 +65,7 @@ class BlockDirectory:
     def open(self, manifest: CheckpointManifest, *, may_lack: bool = False) -> Checkpoint:
         """Map a manifest's files.
 
-        Raises ``CorruptionError`` if one is missing or too short, unless it ``may_lack`` blocks.
+        Raises ``CorruptionError`` if a file is missing or too short, unless ``may_lack`` is set.
         """
         files = {}
         for number, length in manifest.lengths.items():
@@ -207,9 +207,10 @@ class BlockDirectory:
                 self._prepared = None
 
     def remove_unused(self, stored: Callable[[], Iterable[Checkpoint]]) -> None:
-        """Remove the files that no draft and no checkpoint in the directory (``stored``) uses.
+        """Remove the block files that no draft and no finished checkpoint (``stored``) uses.
 
-        No draft begins or ends between the two scans, so one of them finds each file in use.
+        Drafts and checkpoints are scanned under one lock, so no file is missed because its draft
+        became a checkpoint in between.
         """
         with self._lock:
             # List the files first, because a series may create another one meanwhile.

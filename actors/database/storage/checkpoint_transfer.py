@@ -85,7 +85,7 @@ class _Lacking:
 
 
 def _kept_places(rows: list[Row], base: Checkpoint, blocks: BlockDirectory) -> dict[bytes, Place]:
-    """The places in ``base`` of those blocks of ``rows`` that are to stay in their files."""
+    """Find the blocks of ``rows`` that ``base`` has and that can stay in their current files."""
     kept = {own.name: own.place for row in rows if (own := base.table.get(row.name)) is not None}
     used = Counter[int]()
     for _, file, _, size in kept.values():

@@ -242,7 +242,7 @@ class DataDirectory:
 
     @staticmethod
     def open_locked(path: Path) -> tuple[OpenDirectory, int]:
-        """Like ``lock``, and also return the very directory that was locked."""
+        """Lock a data directory, and return its open handle and the lock's descriptor."""
         try:
             root = OpenDirectory(path)
         except OSError as error:

@@ -139,7 +139,7 @@ class Disk(Protocol):
         """Durably give a mapped file a second name, unless ``punch`` would not work on it."""
 
     def is_shared(self, path: str) -> bool:
-        """Whether a file has another name, or any process has it mapped under a former one."""
+        """Whether a file has another hard link, or a process still maps it under an old name."""
 
     def punch(self, path: str, holes: Sequence[range], end: bytes) -> bool:
         """Durably replace a file's last bytes by ``end``, and after that the ``holes`` by zeros.
@@ -273,7 +273,8 @@ class FileDisk:
         try:
             descriptor, is_current = self.root.descriptor(path, os.O_RDONLY), True
             mapping = _Mapping(descriptor)
-            # The file system may lack these locks. ``link`` then refuses, so no holes are punched.
+            # The file system may not support ``lock_name``. That is safe, because ``link`` then
+            # fails too, and no holes are punched.
             with suppress(OSError):
                 # If this name was removed before it was locked, holes may already have been
                 # punched.

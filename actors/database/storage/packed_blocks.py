@@ -97,13 +97,13 @@ class BlockPacker:
         self.names: list[bytes] = []  # the names of all blocks of the last root, the top one last
 
     def pack(self, root: Root) -> Iterator[PackedBlock]:
-        """Yield the new blocks of a root that nobody changes, and then set ``names``."""
+        """Yield the new blocks of ``root``, which must not change meanwhile; then set ``names``."""
         self._used = {}
         for _ in write_root(root, self, self._root_version):
             yield from self._take()
         yield from self._take()
-        # Leave out the blocks that the root asked about, but replaced by others because it no
-        # longer had their bytes.
+        # ``_used`` may also name old blocks whose bytes the root no longer had, so that it wrote
+        # new blocks in their place. Leave those names out.
         self.names = [name for name in self._used if name in self._known]
 
     def _take(self) -> list[PackedBlock]:

@@ -141,7 +141,8 @@ class WriteAheadLog:
         if not entries:
             return
         place = snapshot.index - entries[0].index
-        # At -1 the first entry is the one after the snapshot.
+        # No reset is needed if the log starts right after the snapshot (``place`` is -1), or
+        # contains the snapshot's last entry.
         if place == -1 or (0 <= place < len(entries) and entries[place].term == snapshot.term):
             return
         self.append(None, (), snapshot)

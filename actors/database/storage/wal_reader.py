@@ -154,7 +154,8 @@ class StoredLog:
         first = run.entries[0]
         if run is self._first or first.index <= snapshot.index:
             return True
-        # The entry before this run is lost, and might have contradicted a snapshot from the leader.
+        # The run starts right after the snapshot, but the entry before the run is lost, and may
+        # have contradicted the snapshot. An equal term or a sufficient commit index rules that out.
         return first.term == snapshot.term or run.committed >= snapshot.index
 
     # ----------------------------------------------------------------- segments and frames
@@ -231,7 +232,8 @@ class StoredLog:
     def _check_end(self) -> None:
         """Notice frames that are missing at the log's end, as far as that is possible."""
         first = self.segments[-1].first if self.segments else 0
-        # A compaction syncs the first frame of a segment before it removes the others.
+        # If the only segment is empty and is not the log's first, it has lost frames: compaction
+        # syncs a new segment's first frame before it removes the older segments.
         is_emptied = len(self.segments) == 1 and first > 1 and not self.sound
         if is_emptied or (first, len(self.sound)) < self._synced:
             self._lose("the end of the log is missing", WalPosition(_LAST_INDEX, 0))

@@ -37,9 +37,10 @@ __all__ = ["ChangedEntities", "Reach"]
 _VALUES_MAX = 1_000
 # The maximum number of nodes that are changed or near a changed node.
 _NEAR_MAX = 20_000
-# Merging this number of changed nodes costs as much as replaying one statement.
+# A cost ratio: copying this many changed nodes into a transaction's graph takes as long as
+# replaying one statement.
 _NODES_PER_STATEMENT = 64
-# Stands for a node's id among property keys.
+# The pseudo property key for a pattern that selects a node by its id.
 _ID = None
 _CLAUSES = (s.Match, s.Merge, s.Create, s.With, s.Unwind, s.Set, s.Remove, s.Delete, s.Return)
 

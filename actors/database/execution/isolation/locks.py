@@ -87,8 +87,9 @@ class WriteLocks:
         self._entries: dict[Owner, _TransactionLocks] = {}
         self._queue: list[_TransactionLocks] = []  # by ticket
         self._tickets = count()
-        # A superset of the keys that are held or wanted. Most statements overlap none of them, and
-        # need not check each transaction. None while there is only one transaction, or a large one.
+        # A prefilter that contains at least all keys that are locked or requested. If a statement
+        # has no conflict with it, the transactions need not be checked one by one. It is None while
+        # there is only one transaction, or while any transaction is large.
         self._seen: KeySet | None = None
 
     @property

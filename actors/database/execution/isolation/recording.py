@@ -82,11 +82,12 @@ class _RecordedStatement(Struct):
     now: Moment | None = None
     seed: int | None = None
     ids: _Ranges = ()
-    # Whether it ran as generated code. A replay that ran otherwise could take ids and order rows
-    # differently, and so cause a needless conflict.
+    # Whether the statement ran as generated code. A replay in the other execution mode could
+    # allocate ids and order rows differently, and so cause a needless conflict.
     generated: bool = False
     counters: Counters | None = None
-    told: Reply | SentRows | None = None  # its reply, if that has all rows and is small
+    # What the client received: the reply itself if it is small and complete, or else ``SentRows``.
+    told: Reply | SentRows | None = None
     # The lengths of the write set's ``steps`` and ``merged`` lists after this statement.
     ends: tuple[int, int] = (0, 0)
 
@@ -314,7 +315,8 @@ class Recording:
     def keep(self, whole: Reply | None = None) -> SentRows | None:
         """Record the last statement, which is about to be answered. Raises ``LimitError``.
 
-        Unless its ``whole`` reply is given, the caller adds the rows to the returned object.
+        ``whole`` is the reply, if one reply holds the entire result. Without it, the caller must
+        add the rows that it sends to the returned ``SentRows``.
         """
         statement, sent = self._last, self._last.request
         statement.told, statement.ends = whole, self.written.ends
@@ -477,9 +479,9 @@ class Recording:
         before = whole.steps[: self._steps_of(count)]
         if whole.projections or whole.triggers or whole.has_schema or len(before) != len(again):
             return None
-        # Compare the encoded steps, because Python treats 1 and 1.0 as equal. Also give up if they
-        # write a changed entity, because the merge would overlook a write that left a value as it
-        # was.
+        # Give up if the replay wrote anything different. The steps are compared in encoded form,
+        # because Python treats 1 and 1.0 as equal. Also give up if they write an entity that
+        # another transaction has changed: the merge cannot see a write that stored the old value.
         if before and (
             encode(WriteSet(before)) != encode(WriteSet(again))
             or _ids_of(before).meets(KeySet(changes.nodes, changes.relationships))

@@ -333,7 +333,8 @@ class Delivery:
                 return (yield from self._ask_reader(self.readers[server], ask))
             reply: Reply = yield ask
         except ServerLost as lost:
-            if request.attempt and server > 0:  # without an attempt it was never sent
+            # ``attempt`` is 0 if the request was never sent.
+            if request.attempt and server > 0:
                 self._lost(request, server, term, lost)
             raise
         finally:
@@ -447,10 +448,10 @@ class Delivery:
         return f"{name} has not answered in time"
 
     def _unanswered(self, request: Request, server: int, term: int) -> Exception:
-        """The error for an overdue request that changes nothing.
+        """The error for a request that has timed out, and cannot have changed anything.
 
-        A statement that has used up its time may be what keeps its server busy, so its code is
-        one that drivers do not retry.
+        If the request has a statement, that statement may be the reason why the server is busy. So
+        the error then has a code that drivers do not retry, unless the leader has stepped down.
         """
         text = f"{self._silence(server, term).capitalize()}. Nothing was done"
         if 0 < term <= self.view.vacant_term or not getattr(request, "statement", None):
@@ -521,7 +522,8 @@ class Delivery:
             yield Sleep(RETRY_SECONDS)
         finally:
             if not view.leader and view.term == term > view.vacant_term:
-                # No other leader is known, and this server may be about to lead.
+                # No other leader has appeared, so try the same server again. It may have been
+                # elected without being ready to serve yet.
                 view.leader = server
 
     def _resolve(

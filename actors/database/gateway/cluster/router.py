@@ -180,9 +180,9 @@ class Router:
         return 0 if waiting is None else waiting.ask.server
 
     def notify(self, request: Request, server_id: int = 0) -> None:
-        """Send a request that has no reply to one server or reader, or to all servers.
+        """Send a one-way request to a server or reader; to all servers if ``server_id`` is 0.
 
-        The servers are those of this router's group, unless the request names a further group.
+        The request goes to the group ``request.group``, or to this router's group if that is 0.
         """
         request.id = self.delivery.new_id()
         if request.group and request.group != self.group:
@@ -271,7 +271,7 @@ class Router:
         owner._drop_lost_servers()
 
     def on_catalog(self, catalog: Catalog) -> None:
-        """Take a catalog if it is newer, and never use the servers of its dropped groups again."""
+        """Adopt ``catalog`` if it is newer, and permanently ignore dropped groups' servers."""
         if catalog.version <= self.locator.catalog.version:
             return
         self.locator.catalog = catalog

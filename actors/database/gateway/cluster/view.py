@@ -109,7 +109,8 @@ class ClusterView:
                 self.lose(other)
         found_again = newcomer is self._lost_leader and self._term_leader == newcomer.server_id
         if found_again and self.term > self.vacant_term:
-            self.leader = newcomer.server_id  # it refuses requests if it no longer leads
+            # Assume that the reconnected server still leads. If not, it will refuse requests.
+            self.leader = newcomer.server_id
         if self.leader == newcomer.server_id:
             self._deposed_at = None
         return True
@@ -225,7 +226,7 @@ class ClusterView:
 
     @property
     def has_members(self) -> bool:
-        """Whether a server responds that may answer reads."""
+        """Whether at least one responsive server is a member that may answer reads."""
         return any(map(self.may_read, self.responsive))
 
     @property

@@ -70,5 +70,5 @@ async def vouch_for(
 
 
 def _is_vouched_for(late_ms: int, beat: Beat) -> bool:
-    """Whether a pulse shows a stall, within the limit, of a server that leads or follows."""
+    """Whether the server is stalled, for at most ``STALL_SECONDS_MAX``, and knows a leader."""
     return beat.leader != 0 and beat.interval_ms // 2 < late_ms <= limits.STALL_SECONDS_MAX * 1000

@@ -152,7 +152,8 @@ async def _create(context: CommandContext, action: c.CreateDatabase) -> Table | 
     )
 
     def as_before_the_upgrade(error: GraphError) -> None:
-        # Programs that fall back to the default database do so only after UNSUPPORTED_COMMAND.
+        # Some programs use the default database if CREATE DATABASE fails. They do so only for the
+        # code UNSUPPORTED_COMMAND, so the error gets that code.
         if change.guarded and error.code == codes.DATABASE_UNAVAILABLE:
             raise GraphError(error.message, code=codes.UNSUPPORTED_COMMAND)
         raise error

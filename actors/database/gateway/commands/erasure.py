@@ -102,7 +102,8 @@ async def _dropped_files(first: Caller, host: int, catalog: Catalog) -> list[lis
             paths = await cluster.ask(host, request, DELETION_SECONDS)
         except FAILURES:
             return [["server", str(host), _DROPPED]]
-        if not paths or paths is True:  # release 0.6.0 does not list them
+        # Release 0.6.0 answers True instead of a list of the remaining directories.
+        if not paths or paths is True:
             return []
         if first.view.clock() > deadline:
             return [["server", str(host), _NOT_DELETED.format(path)] for path in paths]

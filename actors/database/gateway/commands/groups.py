@@ -165,7 +165,8 @@ async def changing_members(caller: Caller, action: c.ServerAction) -> AsyncItera
         is_low and host in caller.view.servers and not action.witness
     )
     if host in status.members.addresses or not needs_catalog:
-        yield False  # the leader says what is wrong with the id, if anything
+        # If the server id is invalid, the leader reports that.
+        yield False
         return
     if is_low:
         first = await read_status(caller.as_cluster(FIRST_GROUP))

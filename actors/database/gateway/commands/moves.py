@@ -75,7 +75,8 @@ async def _move(context: CommandContext, action: c.MoveDatabase) -> Table:
         raise not_found(name)
     for earlier in map((await read_catalog(cluster)).move_of, records):
         if earlier is not None and earlier.id and earlier.source == action.group:
-            # This command cancels the earlier move, for which only the source has to answer.
+            # Moving the database back to its source cancels the running move. Only the source group
+            # has to be available for that.
             with suppress(*FAILURES):
                 await moving.MoveDriver(cluster, earlier).end("The move was cancelled")
             records = await _records(cluster, [name])

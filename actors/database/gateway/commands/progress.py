@@ -31,7 +31,8 @@ async def list_progress(
         for row in rows
         if row.get("job") and job_id in (None, "", row["job"][0])
     ]
-    if job_id and not found:  # clients look for these words
+    if job_id and not found:
+        # Clients match the text of this error, so it must not change.
         raise GraphError(
             f"No task with job id `{job_id}` was found. It has not begun yet, or has ended.",
             code="Neo.ClientError.Procedure.ProcedureCallFailed",

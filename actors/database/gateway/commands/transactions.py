@@ -51,7 +51,8 @@ _TERMINATE_COLUMNS: Final = ["transactionId", "username", "message"]
 _OUTCOME_COLUMNS: Final = ["transaction_id", "outcome", "bookmark"]
 _OUTCOMES: Final = {
     Status.DONE: "committed",
-    Status.ABSENT: "not committed",  # and it never will be, however late it arrives
+    # This outcome is final: if the transaction arrives later, it is refused.
+    Status.ABSENT: "not committed",
     Status.FORGOTTEN: "unknown",
 }
 _UNSEEN: Final = (NOT_FOUND, READER_SILENT)

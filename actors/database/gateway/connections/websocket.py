@@ -143,7 +143,8 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
     def eof_received(self) -> bool:
         if self._session is not None:
             self._session.eof_received()
-        # A client that has closed its side may still read, but TLS has no half-close.
+        # Keep the socket open while a response is pending, since a client that has stopped sending
+        # may still read. That is not possible with TLS, which has no half-close.
         listens = self._answering is not None and not self._answering.done()
         return listens and not self._encrypted
 

@@ -215,7 +215,9 @@ class Authenticator:
         return proven
 
     async def _prove_in_turn(self, identity: _UserIdentity, password: str, address: str) -> bool:
-        """Compare a password with the remembered one, if the user has logged on from ``address``.
+        """Check a password against the cache of verified ones, after any throttling delay.
+
+        Returns False unless the user has logged on from ``address`` before.
 
         A wrong password delays later logins. It is counted before this login waits, so an attacker
         gains nothing by opening more connections or by disconnecting early.
@@ -229,8 +231,8 @@ class Authenticator:
             return False
         is_right = self._is_proven(identity, password)
         if not (is_right or identity.suspended):
-            # In a sibling process, the long delay sends the following logins to the first process,
-            # so that all of them wait in one queue.
+            # Only the gateway's first process makes logins wait, so that they share one queue. Any
+            # other process sets a long delay, during which it forwards logins to the first.
             delay = FORGET_SECONDS if self._first else GUESS_SECONDS
             earliest = now - (FREE_BY_USER - 1) * GUESS_SECONDS
             known.next_turn, known.last_guess = max(known.next_turn, earliest) + delay, digest

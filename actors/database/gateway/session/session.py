@@ -421,8 +421,8 @@ class Session:
                 request.query, request.parameters, self._dialect, rows, qid, self._notifications
             )
             result = yield from self._run_statement(transaction, statement, command, request.extra)
-            # A driver caches the database in this reply as its session's database, so the name is
-            # removed after USE.
+            # After USE, remove the database's name from the reply. The driver would otherwise cache
+            # that name as the database of its whole session.
             is_switch = command is not None and isinstance(command.action, UseDatabase)
             if qid < 0 and (is_switch or statement.query is not request.query):
                 result.reply.head = without_database(result.reply.head, connection.dialect)
@@ -489,8 +489,8 @@ class Session:
     def _used_database(self, use: UseClauses, is_part: bool) -> Steps[str]:
         """The database that a statement's USE clauses name; all of them must name the same one.
 
-        With ``is_part`` (``rayft.part``), it must be the session's database, whose snapshot is
-        read.
+        ``is_part`` says that the statement reads a part of a shared snapshot (``rayft.part``). The
+        snapshot belongs to the session's database, so USE must then name that database.
         """
         names = [requested_name(name) for name in use.names]
         if use.partial or is_part:

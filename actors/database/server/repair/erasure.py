@@ -124,10 +124,12 @@ class Erasure:
             yield
         segments = set(_names(self._disk, _LOG)) - {SPARE}
         yield from self._space.checkpoint()
-        last = self._replica.applied_index  # the last index that an archive needs from ``segments``
+        # The old ``segments`` end by this index, so a log archive must fetch the entries up to it.
+        last = self._replica.applied_index
         if self._thread.machine.has_graph:
             numbers = [one.number for one in self._chosen(wanted) if not one.is_branch]
-            branches = set[str]()  # the branches that exist when the last graph is clean
+            # The branches that exist once the last graph has been purged.
+            branches = set[str]()
             while numbers:
                 with closing(PurgedGraphs(self._snapshots)) as purged:
                     some = numbers[:ROUND_DATABASES]
@@ -168,7 +170,7 @@ class Erasure:
     def _rewrite(
         self, purged: PurgedGraphs, numbers: list[int], holders: list[_Holder]
     ) -> Job[int]:
-        """Purge as many of these databases as fit in one round, and return their number."""
+        """Purge as many of the databases ``numbers`` as fit in one round; return how many."""
         graphs, format = StoredGraphs(purged.base), self._replica.format
         side = SideReplica(graphs, purged.index, format, set(numbers))
         used = {database.record.number for database in self._replica.databases.open}

@@ -250,7 +250,8 @@ class Repairer:
             if self._snapshots.blocks.base.table.get(name) is None:
                 self._damage.forget(name)
         if self._damage.missing and not left:
-            # The checkpoint drops the blocks, or rewrites those of the catalog.
+            # No database needs the remaining damaged blocks. A new checkpoint drops them, or
+            # rewrites them if they belong to its catalog.
             self._thread.save_again()
 
     def _read_again(self, names: set[bytes]) -> None:
@@ -304,7 +305,9 @@ class Repairer:
                 kept.enter_context(self._rebuilder.keeping(applied))
                 try:
                     offered = yield from self._fetching.offer(peer, sorted(numbers), applied)
-                except NoAnswer:  # an older checkpoint will do, if the log on the disk reaches it
+                except NoAnswer:
+                    # The peer may lag. Accept an older checkpoint, provided that this server's log
+                    # on disk has all entries after it.
                     stored = yield from self._runner.in_thread(partial(self._stored_log, applied))
                     oldest = self._rebuilder.recall(stored)
                     kept.enter_context(self._rebuilder.keeping(oldest))

@@ -58,7 +58,8 @@ class Space:
         has_news = self._thread.saved_count != self._freed_at
         if self._machine.has_graph:
             has_news |= bool(replica.databases.unsaved or replica.pasts.shelf.changes)
-        else:  # a witness cannot tell what its entries mean
+        else:
+            # A witness does not decode writes, so any new entry may have been a deletion.
             has_news |= replica.applied_index > self._thread.snapshot_index
         return has_news and self._thread.takes_snapshots and self._clock() >= self._due_at
 

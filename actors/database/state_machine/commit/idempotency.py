@@ -72,6 +72,7 @@ def settle(context: RequestContext, replica: Replica, pipeline: CommitPipeline) 
 
 def _outcome(key: bytes, replica: Replica, pipeline: CommitPipeline) -> bool | None:
     if key in pipeline.entry.keys:
-        pipeline.newest()  # a write can be withdrawn until it is applied
+        # Apply the deferred writes first. Until then, the write with this key may still fail.
+        pipeline.newest()
     outcome = replica.key_outcome(key)
     return pipeline.entry.keys.get(key) if outcome is None else outcome

@@ -333,7 +333,8 @@ class Intake:
                 else:
                     self._take_over(finished, None)
             except (BlockedByLongWrite, Overran) as wait:
-                if has_begun:  # the earlier work is committed first
+                if has_begun:
+                    # Commit the firings that have already run, and leave this one for later.
                     break
                 (
                     self.long_writes.hold
@@ -363,7 +364,7 @@ class Intake:
         return False
 
     def _note_failure(self, context: RequestContext, error: Exception) -> bool:
-        """Enter a trigger's failure for SHOW TRIGGERS. Returns whether a firing was given up."""
+        """Record a trigger's failure for SHOW TRIGGERS; return whether its run was discarded."""
         if not isinstance(error, TriggerFailed):
             return False
         firer = self.long_writes.runner.firer

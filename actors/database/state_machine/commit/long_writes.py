@@ -249,7 +249,8 @@ class LongWrites:
     def start_queued(self) -> None:
         """Begin the long writes whose turn it is, on the head as it is now."""
         considered: dict[ServerDatabase, list[LongWrite]] = {}
-        # Twice the limit per database, so that one database cannot take all slots.
+        # The server runs twice as many long writes as one database may, so that one database cannot
+        # take all slots.
         places = 2 * limits.LONG_WRITES_MAX
         for write in self.writes:
             older = considered.setdefault(write.context.database, [])
@@ -399,8 +400,8 @@ def moves_to_head(transaction: OpenTransaction) -> bool:
 def _own_read_set(context: RequestContext) -> ReadSet:
     """A request's own read set. That of a COMMIT is empty, unless it is serializable."""
     if context.transaction is not None and moves_to_head(context.transaction):
-        # The dummy name makes these read sets resemble each other, so the commits run one at a
-        # time.
+        # Long writes run one at a time if ``ReadSet.resembles`` holds, which needs a name in
+        # ``mentioned``. The dummy name thus makes serializable commits run one at a time.
         return ReadSet(everything=True, mentioned={""})
     prepared = context.prepared
     if prepared is None or context.trigger:

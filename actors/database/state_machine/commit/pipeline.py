@@ -196,7 +196,8 @@ class CommitPipeline:
         stay in heaps that roots share. A write that brings its own fork was checked as it ran.
         """
         author = write.author if self.base.changes.mode != OFF else None
-        # The capture of each part needs the state before it.
+        # Change capture needs the graph as it was before each part. So with several parts, it
+        # cannot use the write's own fork, which already has all of them.
         given = None if author and len(write.parts) > 1 else write.applied
         may_wait = not needs_root and write.is_transaction
         fork, size = None, 0

@@ -56,7 +56,10 @@ class TriggerUsers:
         return False
 
     def known_roles(self, token_roles: tuple[str, ...]) -> tuple[str, ...]:
-        """The token's roles that this cluster knows. No run may wait for the unknown ones."""
+        """Keep only those of a token's roles that this cluster knows.
+
+        A queued trigger run could otherwise wait for the unknown roles to appear.
+        """
         return tuple(filter(self._executor.guard.users.knows_role, token_roles))
 
     def obstacle(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:

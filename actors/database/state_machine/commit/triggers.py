@@ -210,8 +210,8 @@ class Firer:
     ) -> _Fired:
         """The events of a write set that a trigger may see."""
         definition, request = trigger.definition, _transaction(context).request
-        # While the owner is absent, events cannot be filtered by the owner's privileges. The
-        # previous release would run such a firing and expose hidden data, so check the format.
+        # If the owner is dropped or suspended, the firing is queued with unfiltered events. The
+        # previous release would run it and expose hidden data, so this needs the newer log format.
         may_wait = definition.after_commit and self._format_in_force() >= formats.KEPT_TRIGGER_RUNS
         user, absence = (
             (request, None) if definition.as_invoker else self._owner(context, trigger, may_wait)
@@ -236,9 +236,9 @@ class Firer:
     def _owner(
         self, context: RequestContext, trigger: Trigger, may_wait: bool
     ) -> tuple[Request, GraphError | None]:
-        """Return a request with the privileges of the trigger's owner, and None.
+        """Return (a request with the privileges of the trigger's owner, None).
 
-        If the owner cannot run the trigger, return an unrestricted request and the reason.
+        If the owner cannot run the trigger, return (an unrestricted request, the error) instead.
         """
         if may_wait and (obstacle := self.users.obstacle(context.database, trigger)):
             return Begin(), obstacle
@@ -479,10 +479,10 @@ class Firer:
     # ----------------------------------------------------------------- long writes
 
     def read_set(self, context: RequestContext, own: ReadSet) -> ReadSet:
-        """The read set of a long write with its triggers. ``own`` is that of its statement.
+        """Extend ``own``, the read set of a long write's statement, by what its triggers read.
 
-        The events of a statement name entities that it has seen, and so add none to its read set,
-        except for the far ends of detached relationships.
+        The entities in the triggers' events need not be added, because the statement has read them.
+        The exception is the nodes at the other end of relationships that DETACH DELETE removes.
         """
         database, found = context.database, own
         triggers, engine = database.head.triggers, self._executor.binder.engine(database.record)

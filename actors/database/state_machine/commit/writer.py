@@ -133,7 +133,7 @@ class Writer:
         self._after.append((self._replica.version, task))
 
     def turn(self) -> float:
-        """Execute and propose the waiting writes, as far as more batches may be in flight.
+        """Execute and propose waiting writes, up to the limit on uncommitted batches.
 
         Returns the seconds after which to call it again, or 0 if only an event can bring work.
         """
@@ -165,7 +165,8 @@ class Writer:
                 long_writes.writes.remove(finished)
                 self._release()
             self._execute(self._next_batch(), finished)
-        # Writes that one long write held run before the next one starts, or they could starve.
+        # Writes that a finished long write had blocked run before the next long write starts.
+        # Otherwise they could starve.
         if long_writes.writes and not (self._released and self.waiting):
             long_writes.start_queued()
         return delay

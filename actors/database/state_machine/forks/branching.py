@@ -226,7 +226,8 @@ class Branching:
                     self._propose_merge(context, parent, earlier.merge, restrictions, renewal)
                     return
         is_beside = attempts < _ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
-        # Only a committed graph is sure to be an ancestor of the later head.
+        # A background merge starts from the committed graphs, because the uncommitted writes in the
+        # heads may be undone before it ends.
         ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
         base, ids = branch.base, branch.ids
         assert base is not None and ids is not None, "this server leads the branch"
@@ -361,7 +362,9 @@ def _is_large(*databases: ServerDatabase) -> bool:
 def _hidden_as_forbidden() -> Iterator[None]:
     try:
         yield
-    except ConflictError:  # a restricted user is told that a hidden entity does not exist
+    except ConflictError:
+        # To a restricted user, a hidden entity appears not to exist, which is raised as a conflict.
+        # Report the missing right instead.
         raise _hidden() from None
 
 

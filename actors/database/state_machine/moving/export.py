@@ -42,7 +42,7 @@ _PIECE_STEPS: Final = 50_000
 def estimated_bytes(replica: Replica, database: ServerDatabase) -> int:
     """Estimate the bytes that a move of a database copies. Any thread may ask.
 
-    A branch shares its parent's blocks, so it counts only as far as it is larger.
+    A branch shares its parent's blocks, so it adds only the bytes by which it exceeds the parent.
     """
     databases, total = replica.databases, 0
     branches = databases.directory.branches_of(database.record)

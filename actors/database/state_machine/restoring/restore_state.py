@@ -118,8 +118,9 @@ class StateSteps:
             if isinstance(database, ServerDatabase):
                 follows_anew = bool(database.head.changes.following)
             else:
-                # Only the database's own group knows whether it follows. A ``rayft follow`` that
-                # started after the take-over shows this by sending back the take-over's time.
+                # Another group holds the database, so this server cannot see whether it is a
+                # standby again. Instead, a ``rayft follow`` that started after the take-over
+                # identifies itself by sending back the time of the take-over.
                 follows_anew = report.time_ms == last.time_ms
             if not follows_anew:  # ``rayft follow`` has not noticed the take-over
                 raise refused("This cluster has taken over, and is no longer a standby")
