@@ -159,7 +159,7 @@ def assigned_by(step: p.Plan) -> Names:
 
 
 def columns_of(plan: p.Plan) -> Names:
-    """The columns that a plan gives, without those that it hands on from its argument."""
+    """A plan's output columns, except those that it only passes on from its outer rows."""
     found: Names = frozenset()
     for step in chain_of(plan):
         if isinstance(step, p.Prune):
@@ -213,7 +213,7 @@ def wanted_inside(step: p.Plan, needed: Names) -> Names:
 
 
 def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
-    """The columns that a step needs of its input, in order to give those that are ``asked``."""
+    """The input columns that a step needs to produce the output columns ``asked``."""
     needed = frozenset(asked)
     if isinstance(step, p.Prune):
         return needed.intersection(step.names)

@@ -128,7 +128,7 @@ def is_random_condition(tree: object) -> bool:
 
 
 def is_random_step(node: p.Plan) -> bool:
-    """Whether a plan node or its inner plans are random, whatever its input is."""
+    """Whether a plan node or one of its inner plans is random. Its input is not examined."""
     return is_random(_without_input(node))
 
 
@@ -270,7 +270,10 @@ def _changed(items: tuple[p.UpdateItem, ...]) -> Marks:
 
 
 def changed_by(write: p.Plan) -> Marks:
-    """Return the write set of a step without its creations, which no other write overwrites."""
+    """Return the write set of a step, without the creation of nodes and relationships.
+
+    Creations are left out because no other write can overwrite them.
+    """
     return frozenset(mark for mark in done_by(write) if mark[0] not in ("made", "linked"))
 
 

@@ -4,7 +4,7 @@ A total expression is also deterministic, because no volatile function is declar
 evaluation cannot be observed, so a rewrite may move, copy or drop it. Any expression that this
 module does not know is assumed to be able to fail.
 
-With ``by_row``, only errors that depend on the row count. A compared constant, as in
+With ``by_row``, an error is considered only if it depends on the row. A compared constant, as in
 ``n.day = date($text)``, is ignored, because it fails for all rows or for none. This weaker test
 allows a rewrite to drop an expression, but not to evaluate it for additional rows.
 """
@@ -127,7 +127,8 @@ class _Totality(NamedTuple):
 
     def _of_iteration(self, value: s.Expression) -> bool:
         match value:
-            # Only one pattern qualifies, since a Cartesian product causes a notification.
+            # A COUNT of several patterns is not treated as total: they may form a Cartesian
+            # product, which causes a notification.
             case s.PatternCount((pattern,), where):
                 return self.of_match((pattern,), where)
             case s.PatternComprehension(pattern, where, projection):

@@ -118,7 +118,8 @@ def is_single(plan: p.Plan) -> bool:
 
 def keeps_order(step: p.Plan) -> bool:
     """Whether a step gives its rows in the order of the input rows that they come from."""
-    # Counts that are grouped by another node than the first come in the order of ids.
+    # If ``CountMatches`` groups by any node other than the pattern's first, its rows come in the
+    # order of node ids, and not in input order.
     if isinstance(step, p.CountMatches):
         is_by_row = step.apart and {*step.outputs} <= {step.pattern.nodes[0]}
         return is_by_row and all(map(keeps_order, chain_of(step.inner)))

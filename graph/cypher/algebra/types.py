@@ -64,7 +64,10 @@ def kind_of(value: s.Expression, types: Types) -> str:
 
 
 def _operand_kinds(value: s.Expression, types: Types) -> list[str]:
-    """The operands for ``result_kind``. Those on which the planner does not rely are ``any``."""
+    """The kinds of an expression's operands, as ``result_kind`` takes them.
+
+    An operand gets the kind ``any`` where the planner does not rely on the typing rule.
+    """
     match value:
         case s.Binary("+" | "-" | "*", left, right):
             kinds = [kind_of(left, types), kind_of(right, types)]

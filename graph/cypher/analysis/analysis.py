@@ -415,7 +415,8 @@ class _Analysis(SubqueryAnalysis):
                 clause.position,
             )
         if kinds and inputs[-1] == SUBGRAPH and is_one_of(kinds[0], _MAP):
-            # The first argument may be the subgraph, which shifts the others. So skip their checks.
+            # The subgraph is declared as the last argument, but a call may pass it first. That
+            # shifts the other arguments, so their types are not checked.
             return
         for argument, kind, (_, wanted) in zip(clause.arguments, kinds, inputs, strict=False):
             allowed = _NUMBER_FAMILIES.get(wanted, frozenset({family(wanted)}))

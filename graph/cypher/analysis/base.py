@@ -17,9 +17,9 @@ from rayft.graph.errors import CypherSemanticError
 
 __all__ = ["Base", "ProcedureSignature", "Scope"]
 
-# The maximum number of scope entries that one analysis may copy. WITH * and subqueries copy what is
-# in scope, so a text of a megabyte could ask for billions; a query of a thousand clauses with a
-# hundred variables needs a hundred thousand.
+# The maximum number of variables that one analysis may copy between scopes. Each WITH * and each
+# subquery copies all variables in scope, so a query of one megabyte could cause billions of copies.
+# For comparison, 1,000 clauses with 100 variables need 100,000.
 SCOPE_ENTRIES_MAX: Final = 5_000_000
 
 # Variables in scope, each with its kind (see ``kinds.py``), in order of declaration.

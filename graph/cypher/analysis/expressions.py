@@ -83,7 +83,10 @@ _WITH_VARIABLE: Final = {
 
 
 class AggregateContext(Enum):
-    """Whether an aggregate is allowed at a position. The value completes "cannot be used"."""
+    """Whether an aggregate is allowed at a position in a query.
+
+    Each value is the text that follows "cannot be used" in the error message.
+    """
 
     ALLOWED = ""
     NESTED = "inside another aggregating function"

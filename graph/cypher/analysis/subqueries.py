@@ -73,7 +73,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
     read_only = False
     writes = False
     in_transactions = False
-    # The variables around the CALL being walked, which a WITH at its beginning may import.
+    # The outer variables of the current CALL subquery. Its leading WITH may import them.
     _around: Scope | None = None
 
     @abstractmethod

@@ -88,7 +88,10 @@ class ProjectedColumns:
         return bool(values) and s.Variable not in map(type, values) and not aggregates(item)
 
     def _has_two_readings(self, written: s.Expression) -> bool:
-        """Whether an expression contains an ambiguous item, and may become a ``Fallback``."""
+        """Whether an expression may need a ``Fallback`` from the new variables to a column.
+
+        It may if it repeats a projection item that reads a name which the projection redefines.
+        """
         if not self._ambiguous or has_pattern(written):
             return False
         if _is_junction(written) or isinstance(written, (s.Lambda, s.MapLiteral)):
@@ -122,8 +125,9 @@ class ProjectedColumns:
         types = self._binder.variables.types
         if item not in self._ambiguous or all(types[self._columns[n]] in ENTITIES for n in changed):
             return False
-        # A ``Fallback`` cannot handle two cases, so they are decided here: a subquery raises its
-        # error in a separate step, and a missing property is null and raises none.
+        # A ``Fallback`` switches to the column when it catches an error at run time. That does not
+        # work for a subquery, which raises its error in a separate step, or for a missing property,
+        # which is null and raises no error. So these two cases are decided now.
         is_static = has_pattern(item) or any(map(self._becomes_property, changed))
         return is_static and self._can_fail(self._bound(item, None))
 

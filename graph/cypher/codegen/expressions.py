@@ -111,7 +111,7 @@ def _once(g: Generator, compute: Callable[[], Value]) -> Value:
 
 
 def _held(g: Generator, code: str) -> Value:
-    """Assign a value that may be a long string or list, and write code that charges for it."""
+    """Assign ``code`` to a variable, and charge the run's memory for a long string or list."""
     name = g.assign(code)
     long = f"type({name}) in {g.constant(_GROWING)} and len({name}) > {LARGE_VALUE}"
     g.line(f"if {long}: run.hold({name})")

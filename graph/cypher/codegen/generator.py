@@ -126,7 +126,7 @@ class Generator(SourceCode):
         self.line(f"if ({left} := {left} - ({steps})) < 0: {left} = run.refill({left})")
 
     def settle_steps(self) -> None:
-        """Write code that gives back the steps that were granted and not used."""
+        """Write code that subtracts the granted but unused steps from the run's work count."""
         self.line(f"run.steps -= {self._steps}")
 
     def fall_back_if(self, condition: str) -> None:

@@ -33,10 +33,11 @@ __all__ = ["ADAPTIVE", "ALWAYS", "GIVEN_UP", "NEVER", "Generated", "Policy", "br
 # The exceptions that make a generated function fall back to the operators.
 GIVEN_UP = (FallbackError, NeedsRootError, GraphError, OverflowError)
 
-# The fixed cost of running the vectorized operators, in steps: per statement, per reading operator,
-# and for the types of operator that differ from that default. Operators that change entities pay
-# for each chunk that their few rows touch. ``_BREAK_EVEN_MAX`` caps the sum, which keeps the
-# generated run of a long plan within milliseconds.
+# The fixed cost of running the vectorized operators, in steps (loop iterations of generated code).
+# A statement costs ``_STATEMENT_STEPS``, plus ``_READ_OPERATOR_STEPS`` for each operator whose type
+# has no cost of its own below. Operators that change entities pay for each chunk that their few
+# rows touch. ``_BREAK_EVEN_MAX`` caps the sum, which keeps the generated run of a long plan within
+# milliseconds.
 _STATEMENT_STEPS = 64
 _READ_OPERATOR_STEPS = 64
 _OPERATOR_STEPS: dict[type, int] = {

@@ -63,7 +63,7 @@ def _drop(source: Operator, columns: Columns, needed: Collection[str]) -> bool:
 
 
 def _hidden(name: str) -> bool:
-    """Whether a column says which outer row a row belongs to."""
+    """Whether this is a hidden column that holds the number of a subquery's outer row."""
     return name.startswith("@row")
 
 

@@ -129,7 +129,8 @@ class ConstantFold(Compiled):
         cached: Vector | None = context.cache.get(self)
         if cached is None or context.may_hold_entities(self.parameters):
             found = self.inner.evaluate(one_row(), context)
-            # Keep the vector if the list is unchanged: IN caches its hash set by that identity.
+            # If the value is still the same object, keep the old vector. IN reuses its hash set of
+            # a list only as long as it gets the same vector.
             if cached is None or found.typed or found.data[0] is not cached.data[0]:
                 cached = context.cache[self] = found
         return cached

@@ -381,7 +381,8 @@ def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     )
     body, step = expression.body, compile_expression(expression.body, inner)
     match body:
-        # The elements that leave the accumulator as it is are filtered out first, all at once.
+        # For the body ``CASE WHEN test THEN ... ELSE accumulator END``, first filter the list by
+        # ``test`` in one vectorized pass. The other elements would not change the accumulator.
         case syntax.Case(None, ((test, then),), syntax.Variable(other)) if other == total != name:
             if isinstance(step, CaseNode) and not step.volatile and total not in variables_in(test):
                 body, (passes, step) = then, step.branches[0]

@@ -438,7 +438,10 @@ class ReduceNode(Compiled):
 
 
 def _add_terms(sums: Vector, rows: IntArray, signs: list[int], terms: list[Vector]) -> None:
-    """Add to the sums of the ascending ``rows``. Only floats depend on the order of additions."""
+    """Add element ``i`` of each term, with the term's sign, to ``sums[rows[i]]``.
+
+    ``rows`` is sorted. Floats are added in order, whereas integers may be added in any order.
+    """
     if sums.kind is Kind.INT and rows[0] == rows[-1]:
         sums.data[rows[0]] += np.dot(signs, [term.data.sum() for term in terms])
         return
@@ -449,7 +452,10 @@ def _add_terms(sums: Vector, rows: IntArray, signs: list[int], terms: list[Vecto
 
 
 def _terms(body: Compiled, accumulator: str) -> list[tuple[int, Compiled]] | None:
-    """What a body adds to the accumulator, with the signs; None if it does anything else."""
+    """Split a ``reduce`` body such as ``accumulator + a - b`` into ``[(1, a), (-1, b)]``.
+
+    Returns None if the body has any other form.
+    """
     if isinstance(body, VariableNode) and body.name == accumulator:
         return []
     if not isinstance(body, ArithmeticNode) or body.operator not in ("+", "-"):

@@ -93,7 +93,7 @@ class MemberSet:
         return is_hashed or is_member(value, self._unhashed, self._check)
 
     def _hash_others(self) -> list[Any]:
-        """Enter the lists and maps in ``keys``, and return those that have to be compared."""
+        """Add the members that are lists or maps to ``keys``; return those that cannot be added."""
         try:
             check_size(self.others)
         except LimitError:  # too large to hash, whereas a comparison usually stops early
@@ -236,7 +236,8 @@ def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -
         if equal:
             return True
         unknown = unknown or equal is None
-        # Without a deadline check, the count runs on across items, as the only limit on the work.
+        # Restart the work count for each item only if there is a deadline check. Without one, the
+        # total count is the only limit on this loop.
         if work.elements and check is not None:
             work.next_value()
     return None if unknown else False

@@ -29,15 +29,17 @@ __all__ = ["for_each_text", "in_case", "is_coded", "searched", "text_codes", "un
 
 Operation = Callable[[Vector], Vector]
 
-# Limits on one operation's cache for later chunks: results, and total characters of strings.
+# An operation caches its results for later chunks. That cache holds at most ``_KEPT_MAX`` results,
+# whose strings have at most ``_KEPT_CHARS_MAX`` characters in total.
 _KEPT_MAX = 32_768
 _KEPT_CHARS_MAX = 1 << 20
-# The typical size of one operation's cache, and the limit for all caches and code tables of a run.
-# A code table is an array with one entry for each code of a dictionary.
+# ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
+# caches and code tables of a run. A code table is an array with one entry for each dictionary code.
 _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
 # The maximum number of entries in a code table, per row of the chunk.
 _PLACES_PER_ROW = 4_096
-# Up to this number of strings in a column, the case of each is converted only once.
+# Up to this dictionary size, ``toLower`` and ``toUpper`` convert each distinct string once, instead
+# of returning a lazy view (``in_case``).
 _FEW_TEXTS = 4_096
 # An operation builds no code table until it has seen this number of rows, unless the rows far
 # outnumber the column's distinct strings.
@@ -78,7 +80,10 @@ def text_codes(
 def searched(
     node: Compiled, operator: str, vector: TextVector, text: str, context: Context
 ) -> Vector | None:
-    """``vector operator text`` for strings of the store and a constant; None for other strings."""
+    """Evaluate a predicate such as ``vector CONTAINS text`` by searching the stored bytes.
+
+    Returns None if the strings are not the store's, or if a cached search is unsuitable here.
+    """
     dictionary = vector.dictionary
     if not isinstance(dictionary, HeapTexts) or context.may_hold_entities(node.parameters):
         return None

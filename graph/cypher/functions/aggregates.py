@@ -153,7 +153,8 @@ class ExtremeAggregate(Aggregate):
             owners, best = self._best_cells(state.cells)
             state.kind, state.cells = Kind.OBJECT, []
             self._update_values(state, owners, group_count, boxed(best))
-        if cells := cell_operands(vector):  # only the best of each group becomes an object
+        # Reduce packed temporal values first, so that only each group's extreme becomes an object.
+        if cells := cell_operands(vector):
             groups, vector = self._best_cells([(groups, cells[0])])
         elif isinstance(vector, TextVector) and len(vector) >= CODED_ROWS_MIN:
             groups, vector = self._best_texts(groups, vector)

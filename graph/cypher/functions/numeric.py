@@ -217,7 +217,11 @@ def _rounded_to(scale: float, numbers: FloatArray) -> Any:
 
 @FAMILY.add("round", 1, 3, vector=_round_vector)
 def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
-    """Ties go up without a precision (-1.5 gives -1.0), away from zero with one."""
+    """Round a number to ``precision`` decimal places.
+
+    Without a ``mode``, ties round up at precision 0 (-1.5 gives -1.0), and otherwise away from
+    zero.
+    """
     number = float(expect_number("round", value))
     digits = expect_whole("round", precision)
     name = "HALF_UP" if mode is None else expect_string("round", mode).upper()

@@ -128,9 +128,10 @@ def _length(*sides: float) -> float:
 
 @FAMILY.add("point.withinBBox", 3)
 def within_box(value: Any, lower: Any, upper: Any) -> bool | None:
-    """Whether a point lies in the box; null if the systems differ, or if one is no point.
+    """Whether a point lies in the box with the corners ``lower`` and ``upper``.
 
-    On WGS 84 a box whose west exceeds its east crosses the 180th meridian.
+    The result is null if an argument is not a point, or if the coordinate systems differ. A WGS 84
+    box crosses the 180th meridian if ``lower`` has a greater longitude than ``upper``.
     """
     if not all(isinstance(each, Point) for each in (value, lower, upper)):
         return None

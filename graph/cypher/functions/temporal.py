@@ -209,7 +209,7 @@ def _time(context: Context, value: Any) -> Time:
 
 
 def _shifted(clock: Time, zone: native.tzinfo, seconds: int) -> Time:
-    """The local time at offset ``seconds`` when it is ``clock`` in ``zone``."""
+    """Convert the time of day ``clock`` from ``zone`` to the UTC offset ``seconds``."""
     offset = zone.utcoffset(None)
     assert offset is not None
     difference = seconds - (offset.days * 86_400 + offset.seconds)

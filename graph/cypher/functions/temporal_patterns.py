@@ -179,7 +179,7 @@ def _written(value: Duration, pattern: str) -> str:
     nanos = value.seconds * NANOS_PER_SECOND + value.nanoseconds
     fraction = nanos % NANOS_PER_SECOND
     amounts: dict[str, int] = {}
-    # Seconds are rounded down, since their fraction is never negative.
+    # The fraction of a second is never negative: -1.25 seconds are split into -2 and 0.75.
     for units, whole in (
         (_MONTHS, value.months),
         (_DAYS, value.days),

@@ -44,7 +44,8 @@ __all__ = ["AggregateColumn", "AggregationOperator", "DistinctOperator"]
 _ENTITIES_MAX, _ENTITY_BYTES = 1 << 20, 40
 # For a chunk with fewer rows, reading the keys is faster than deduplicating the entities.
 _ENTITY_ROWS_MIN = 4_096
-# Above this number, groups are finished early if possible (``ordered_groups.py``).
+# With more groups than this, an aggregation over sorted input outputs its complete groups before
+# the input ends (``ordered_groups.py``).
 _HELD_GROUPS = 1 << 16
 # The approximate size of one aggregate's state for one group.
 _STATE_BYTES = 24
@@ -158,7 +159,8 @@ class _Groups:
         self._states = self._new_states()
         has_repeats = not carried and grouper is Grouper
         self._by_entity = _EntityGroups(subject, budget) if subject and has_repeats else None
-        # Set after spilling: the keys of the table's groups, and all later rows.
+        # Both are None until the aggregation spills. ``_known`` then holds the keys of the existing
+        # groups, and ``_deferred`` collects all further input rows.
         self._known: Sorter | None = None
         self._deferred: DeferredRows | None = None
 
@@ -308,7 +310,10 @@ class _EntityGroups:
 def _kept_counts(
     asked: tuple[str | None, str] | None, execution: Execution
 ) -> tuple[Vector, IntArray] | None:
-    """The store's value counts for the label and key in ``asked``, if it has usable ones."""
+    """Ask the store how many nodes have each value of a property. ``asked`` is (label, key).
+
+    Returns None if the store has no such counts, or if this run cannot use them.
+    """
     context = execution.context
     if asked is None or execution.carried or execution.profile is not None:
         return None

@@ -75,7 +75,10 @@ class OptionalOperator(Operator):
     def _rest(
         self, chunk: Chunk, found: BoolArray, last: Chunk | None, size: int
     ) -> Iterator[Chunk]:
-        """Yield ``last`` and the unmatched rows, in one chunk if they fit."""
+        """Yield the ``last`` chunk of matches, then the unmatched input rows padded with nulls.
+
+        The two are combined if they have at most ``size`` rows together.
+        """
         if found.all():
             if last is not None:
                 yield last

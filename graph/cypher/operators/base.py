@@ -104,7 +104,10 @@ class Execution:
         return self.hops_max
 
     def cut_off(self, maximum: int | None, depth: int, chunk: Chunk, rows: IntArray) -> None:
-        """Record that trails of ``rows`` were cut off at ``depth`` repetitions."""
+        """Record that ``hops_max`` stopped trails of ``rows``, so they may have longer paths.
+
+        Nothing is recorded if ``depth`` has reached the pattern's own ``maximum``.
+        """
         if self.hops_max is None or (maximum is not None and depth >= maximum) or not len(rows):
             return
         partition = self.partition

@@ -50,7 +50,8 @@ __all__ = [
 
 DIRECTIONS = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
-# Up to this number of relationships, expanding is faster than reading the other end's degrees.
+# If the sources have at most this number of relationships in total, they are expanded at once.
+# Reading the targets' degrees to choose the cheaper end would take longer.
 _FEW_ROWS = 1 << 10
 # The cost of sorting one relationship, relative to comparing its end node.
 _SORTED = 4
@@ -72,14 +73,14 @@ def differs(
     mask: BoolArray | None = None
     for vector in [each for name in names for each in _by_position(chunk.columns[name])]:
         if vector.kind is Kind.RELATIONSHIP:
-            # A single row is compared with all that was found, and need not be repeated.
+            # NumPy broadcasts a single input row, so its value need not be repeated.
             vector = vector if chunk.length == 1 else vector.take(rows)
             other = vector.data != relationships
             if vector.valid is not None:
                 other |= ~vector.valid
         else:
             held = [_held(value) for value in boxed(vector)]
-            # Most relationships are in no row's list.
+            # Most relationships occur in no list at all. Only the rest are checked row by row.
             other = ~among(relationships, distinct(np.fromiter(chain(*held), np.int64)))
             doubted = np.flatnonzero(~other)
             found = zip(rows[doubted].tolist(), relationships[doubted].tolist(), strict=True)

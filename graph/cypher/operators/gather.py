@@ -39,7 +39,8 @@ from rayft.graph.values.vector import Chunk, Kind
 
 __all__ = ["DividedRun", "GatherOperator", "NotDivided", "Task"]
 
-# The number of parts per worker if parts repeat no work, and if they do; and the limit in total.
+# A read is split into ``_LINEAR_PARTS`` parts per worker, or into ``_OTHER_PARTS`` per worker if
+# the parts repeat some of each other's work. ``_PARTS_MAX`` limits the total.
 _LINEAR_PARTS, _OTHER_PARTS, _PARTS_MAX = 16, 4, 1_024
 # A part takes a millisecond or two to begin, and so should not be shorter than this.
 _PART_SECONDS_MIN = 0.015
@@ -97,7 +98,7 @@ class DividedRun:
     stops: list[_Flag] = field(default_factory=list)  # the stop flag of each gather
 
     def close(self) -> None:
-        """Stop all parts, also those of a gather that an error above it has left suspended."""
+        """Stop the parts of all ``Gather`` operators, even of one abandoned after an error."""
         for stop in self.stops:
             stop.is_set = True
         self.queue.close()
@@ -115,7 +116,8 @@ class GatherOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         gathering = _Gathering(self, execution.limited(0))
         advice = execution.budget.advice
-        # The workers list the paths, so this thread must set the advice for a limit error itself.
+        # An operator that lists paths adds advice to timeout and memory errors. Here it runs in the
+        # workers, which have their own budgets, so set the advice on the statement's budget.
         if lists_long_paths(self.plan.input):
             execution.budget.advice = LISTING_ADVICE
         try:

@@ -207,7 +207,8 @@ class IndexSeekOperator(_RowsOperator):
         found = context.root.index_lookup_one(index, [value.value(context) for value in self.given])
         estimate = self.estimate
         if len(found) >= COUNTED_ROWS_MIN and estimate and not estimate.is_close_to(len(found)):
-            # For a restricted user, this size takes a sample, which costs more than the lookup.
+            # Read the index size only after a bad estimate. For a restricted user it requires a
+            # sample, which costs more than the lookup.
             estimate.count(context, 1, counts_of(context.root).index_size(index), len(found))
         ids = np.array(found, dtype=np.int64)
         same = Chunk({members.variable: Vector(members.vector, ids)}, len(found))

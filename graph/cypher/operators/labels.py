@@ -39,11 +39,13 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["DynamicLabelOperator", "DynamicTypeOperator"]
 
 
-# Up to this number of rows are cross-joined with all nodes of a label, and filtered above.
+# Without an index, a chunk with at most this number of rows is cross-joined with the label's nodes,
+# and a later filter checks the properties. A longer chunk uses a hash join.
 _CROSSED_ROWS_MAX = 4
-# One scan of all nodes is better than a scan for each of more labels than this.
+# With more labels than this, one scan of all nodes is faster than one scan per label.
 _LABELS_MAX = 16
-# Rows that name more different labels or types are joined with one scan of all entities.
+# If a chunk's rows ask for more distinct labels or types than this, they share one scan of all
+# entities.
 _NAMES_MAX = 64
 
 

@@ -72,7 +72,10 @@ class NodeOrder:
         return type(self.source) is not CountMatchesOperator or self.source in execution.ascending
 
     def unique_key(self, execution: Execution) -> int | None:
-        """The place of a key that tells the nodes apart, if this run's rows are in order."""
+        """The position of a grouping key that identifies the node by which the rows are sorted.
+
+        Returns None if there is no such key, or if the rows are not sorted in this run.
+        """
         schema = execution.context.root.schema
         return self.of_node.unique_key(schema) if self._holds(execution) else None
 
@@ -95,7 +98,7 @@ class NodeOrder:
 
 
 def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeOrder | None:
-    """The order of an aggregation's input, if one of its keys may tell the nodes apart."""
+    """Find a node by which an aggregation's input is sorted, and which a key may identify."""
     replaced: set[str] = set()
     only_filters = True
     while isinstance(input, _ORDER_KEEPING):

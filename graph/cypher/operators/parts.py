@@ -49,7 +49,7 @@ _END = 1 << 62
 
 
 class InPartOperator(Operator):
-    """The rows whose node is in the range of the part at hand."""
+    """Keeps the rows whose node is in the id range of the current part of a parallel read."""
 
     __slots__ = ("input", "variable")
 
@@ -83,7 +83,10 @@ def in_range(operator: Operator, execution: Execution, ids: IdRange) -> Iterator
 
 
 def equal_range(operator: Operator, root: GraphReads, number: int, count: int) -> IdRange:
-    """One of ``count`` equal ranges of all ids, for a part that knows nothing of the others."""
+    """Split the id space into ``count`` equally wide ranges, and return range ``number``.
+
+    Each part can compute its range without coordinating with the other parts.
+    """
     of_nodes = isinstance(_first_scan(operator), NodeScanOperator)
     end = root.next_node_id if of_nodes else root.next_relationship_id
     return end * number // count, end * (number + 1) // count
@@ -170,7 +173,8 @@ class PartRun:
                 raise LimitError(
                     "A part of a parallel read has more rows than a worker can buffer."
                 )
-        # The recheck that raises it may be outside the part.
+        # The recheck that raises a deferred error may run outside this part. So fail the part,
+        # which makes the statement's own thread run it again.
         if has_deferred_error(self._execution):
             raise LimitError("A predicate has failed for a row in a part of a parallel read.")
         budget.lift()  # lazy lists in the rows still check this budget when they are read later

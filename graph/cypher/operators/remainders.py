@@ -23,8 +23,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["RemainderCheck", "RemainderQuery", "matching_rows"]
 
-# Work is counted in rows of operators and in steps of checked paths. The first limit takes a few
-# milliseconds, and the second a few seconds.
+# Work limits for the search for a match, counted in operator rows and in steps of checked paths.
+# ``_TRIAL_WORK_MAX`` allows a first attempt of a few milliseconds, and ``_WORK_MAX`` a few seconds.
 _TRIAL_WORK_MAX, _WORK_MAX = 1 << 14, 1 << 24
 
 
@@ -100,7 +100,7 @@ class RemainderCheck:
     def _attempt(
         self, query: RemainderQuery, execution: Execution, chunk: Chunk
     ) -> list[IntArray] | None:
-        """Like ``_run``, with None also if another expression of the pattern fails."""
+        """Like ``_run``, but also return None if an expression fails on a row's values."""
         try:
             return self._run(query, execution, chunk, _WORK_MAX)
         except GraphError as error:

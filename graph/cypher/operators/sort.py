@@ -36,7 +36,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["LimitOperator", "SortOperator", "TopOperator"]
 
-# Rows that Top holds before it sorts and cuts, unless LIMIT itself is larger.
+# ``TopOperator`` sorts its buffer and drops the surplus rows once the buffer exceeds both this size
+# and twice the number of wanted rows.
 _TOP_ROWS_HELD = 512
 
 
@@ -231,7 +232,10 @@ class Window:
         return chunk if stop - start == chunk.length else chunk.slice(start, stop)
 
     def _bounds(self, number: int, rows: int) -> tuple[int, int]:
-        """Count the next ``rows`` rows of a partition, and return the range of those inside."""
+        """Apply SKIP and LIMIT to the next ``rows`` rows of partition ``number``.
+
+        Returns the (start, stop) range of the rows that pass.
+        """
         start, stop = 0, rows
         if self.skips is not None:
             start = min(self.skips[number], rows)

@@ -118,7 +118,7 @@ class ApplyOperator(Operator):
         if self.shape.unit:
             yield from chunks
             return
-        # Rows that ran alone gave small chunks.
+        # Combine the small chunks that result from running the input rows one at a time.
         for group in _groups(results, execution.chunk_rows):
             yield from slices(concat_chunks(group), execution.chunk_rows)
 

@@ -102,8 +102,9 @@ _BEFORE_VALUES: Final = "|".join(
     )
 )
 
-# Groups are atomic, `(?>(?:x)*)`, and not possessive, `(?:x)*+`: early releases of Python 3.11 keep
-# what the failed last try of a possessive group has read, and so take `1.` out of `1..2`.
+# The pattern uses atomic groups, `(?>(?:x)*)`, instead of possessive ones, `(?:x)*+`. Early
+# releases of Python 3.11 do not undo the failed last repetition of a possessive group, so they
+# would read `1.` as the first token of `1..2`.
 TOKEN_PATTERN: Final = re.compile(
     r"""[\s\ufeff]*+(?:
         (?P<word>(?=[^\W\d])(?:\w++(?![$MORE])|(?i:KEYWORD)(?=\$)|[\w$MORE]++))

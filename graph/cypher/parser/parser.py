@@ -822,7 +822,7 @@ def parse(
     except CypherSyntaxError as error:
         raise without_secrets(error, text) from None
     except RecursionError:
-        # The limit on nesting fires long before, unless the caller has used up the stack itself.
+        # The parser's own nesting limit prevents this, unless the caller's stack was already deep.
         raise syntax_error(
             text, 0, "The query is nested too deeply", detail="NestedTooDeeply"
         ) from None

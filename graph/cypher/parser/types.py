@@ -56,7 +56,7 @@ _NAMES: Final = {
     for words in synonyms.split("; ")
 }
 _WORDS_MAX: Final = max(map(len, _NAMES))
-# Before one of these a word is a variable or a function, even if it could name a type.
+# A word that is followed by one of these tokens is a variable or function, and not a type name.
 _NO_TYPE_BEFORE: Final = frozenset(["(", ".", "[", "{", ":", "=", "<>", *"+-*/%^"])
 _COORDINATES: Final = {
     **{name: name for name in COORDINATE_TYPES},

@@ -77,18 +77,22 @@ class PathMethod(Step):
 
 @dataclass(frozen=True, slots=True)
 class PathSummary(PathMethod):
-    """Aggregates paths: each output row stands for a set of paths, and its relationships are null.
+    """Aggregates paths without listing them: each output row stands for a set of paths.
 
-    If the node falls back to listing paths, each row has its relationships, the count 1, and its
-    length. The other added columns are then null, and later steps compute those values from the
-    statement's original expressions.
+    The expansion's column of relationships is null, unless ``continued`` is set.
+
+    If the operator falls back to listing, each row is one path with its relationships. Its count
+    is 1, and a measure of the length has its value. The other added columns are null, and later
+    steps compute those values from the statement's original expressions.
 
     Attributes:
-        kept: the grouping keys, which are the input and target columns that later steps read.
+        kept: the input and target columns that later steps read. Rows that agree in them may be
+            merged.
+        measures: the columns for values along the paths, such as the least cost.
         count: the column for the number of paths. If there is neither a count nor a sum, a path
             may contribute to several rows.
-        step_lists: the columns for the nodes and the relationships on the paths. If they are
-            given, each row holds a single hop.
+        step_lists: two list columns, for the nodes and the relationships on the paths. If they are
+            given, each row holds a single hop, or only a path's source node.
         continued: later steps must not reuse the path's relationships. Each row then lists the
             relationships that a later step could reach again.
     """
@@ -130,11 +134,13 @@ class BestPaths(PathMethod):
 
 @dataclass(frozen=True, slots=True)
 class OnCycle(Step):
-    """Drops a row unless a directed closed walk passes through both ``source`` and ``target``.
+    """Drops the rows whose nodes ``source`` and ``target`` lie on no common directed closed walk.
 
-    The two nodes may be the same. The test uses strongly connected components. If these cost too
-    much time or memory, it runs the expansion ``search`` instead. If ``search`` is None, it keeps
-    the rows for the expansion above to test. Walks longer than ``maximum`` may be ignored.
+    The two nodes may be the same. Walks longer than ``maximum`` may be ignored.
+
+    The test uses strongly connected components. It is skipped for a batch of only a few rows, if
+    memory is short, or if ``test`` raises an error. The expansion ``search`` then filters the rows
+    instead. If ``search`` is None, the rows pass, and the expansion above tests them.
     """
 
     source: str

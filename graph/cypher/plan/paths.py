@@ -64,15 +64,16 @@ class Transition:
 
 @dataclass(frozen=True, slots=True)
 class SelectPaths(Step):
-    """For each row the ``count`` shortest paths that ``inner`` finds between its two nodes.
+    """Joins each input row with the ``count`` shortest paths that ``inner`` finds for it.
 
     - With ``groups``, it selects all paths that have one of the ``count`` smallest lengths.
     - ``inner`` adds the columns ``names``, and its column ``path`` holds the path.
     - ``parts`` has two numbers for each repeated part of the pattern: the relationships in one
       repetition, and the minimum length of the rest of the path.
-    - ``quick`` is a faster plan with the same columns, which is tried first. ``inner`` runs for the
-      rows for which it finds nothing.
-    - ``automaton`` accepts a superset of the matching paths between the columns ``ends``.
+    - ``quick`` is a faster plan with the same columns, which is tried first. All of its paths are
+      output, and ``inner`` runs only for the rows for which ``quick`` finds nothing.
+    - ``automaton`` accepts a superset of the matching paths between the node columns ``ends``. For
+      a row with many trails, its shortest walk narrows the search, or shows that no path exists.
     """
 
     inner: Plan

@@ -63,7 +63,10 @@ class DynamicLabelScan(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class DynamicTypeScan(FallibleStep):
-    """Scans a superset of the matches of ``:$all(names)`` (``every``) or ``:$any(names)``."""
+    """Scans relationships by the types that ``names`` evaluates to. A filter rechecks them.
+
+    ``every`` is true for ``:$all(names)``, and false for ``:$any(names)``.
+    """
 
     variable: str
     names: Expression

@@ -122,9 +122,10 @@ def _plan_operators(
 
 
 def _last_reads(operators: _Operators, needed: Names) -> dict[str, int]:
-    """The position of each variable's last reader. The ``needed`` ones are read at the end.
+    """Map each variable to the position of the last operator that reads it.
 
-    Readers up to the first operator that drops variables are left out, since they see all of them.
+    The ``needed`` variables count as read after the last operator. Reads are recorded only after
+    the first operator that drops variables, since all variables are available until then.
     """
     found: dict[str, int] = {}
     has_dropped = False

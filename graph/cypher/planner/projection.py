@@ -55,7 +55,11 @@ def _scope_of(items: logical.Items, scope: Scope) -> Scope:
 
 
 def _merged(context: PlannerContext, scope: Scope) -> Scope:
-    """Stop assuming that these nodes are skewed towards hubs, since duplicates have been merged."""
+    """Forget by which expansions the nodes in ``scope`` were reached, and return ``scope``.
+
+    Estimates assume that an expansion reaches hubs more often than other nodes. That bias ends once
+    duplicate rows are merged.
+    """
     context.reached = {name: way for name, way in context.reached.items() if name not in scope}
     return scope
 

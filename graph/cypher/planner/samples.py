@@ -37,8 +37,8 @@ _JITTER_IDS = 60
 # The assumed number of distinct values of a property that does not occur in the sample.
 _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
-# Relationships are sampled in runs of consecutive ids: the length of a run, the maximum number of
-# runs, and the number of runs that should have the wanted types.
+# Relationships are sampled in at most ``_RUNS`` runs of ``_RUN_IDS`` consecutive ids. The runs are
+# spaced so that about ``_RUNS_WANTED`` of them have the wanted types.
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 # Samples are cached only for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships. The
 # other two constants limit the cached arrays and numbers. A cache that exceeds one is discarded.
@@ -156,7 +156,8 @@ class Sample:
         if kept is None or not self._root.nodes_alive(kept[:1]).all():
             ends = self._ends(way)
             if way[0] is None and len(ends) < _ENDS_MIN and len(ids := self._relationships(way[1])):
-                # The sample of all nodes has missed the few that have such relationships.
+                # Too few sampled nodes have relationships of these types, so take the end nodes
+                # from a sample of the relationships instead.
                 sources, targets = self._root.relationship_ends(ids)
                 found = np.concatenate([targets if s == "out" else sources for s in _SIDES[way[2]]])
                 ends = found if len(found) > len(ends) else ends

@@ -173,7 +173,8 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
         return ""
     entities = {name for name, kind in scope.items() if kind is not PLAIN}
     if merge.named and items:
-        # Rows are batched by dynamic name. A changed label would let other rows find the node.
+        # Rows are batched by their dynamic labels or type. If ON CREATE or ON MATCH changed a
+        # label, the rows of another batch could match the node.
         names = free_variables(replace(made[0], properties=None))
         if names & entities or actions & {"add_labels", "remove_labels"}:
             return ""

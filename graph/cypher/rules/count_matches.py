@@ -116,7 +116,8 @@ class _ChainRequirements(NamedTuple):
     needs: Sequence[Names]
     reader: _Reader
     is_sorted: bool  # the input is sorted, and groups must keep that order
-    # The input comes from UNWIND or a procedure, and groups by its nodes must keep that order.
+    # Whether the input comes from UNWIND or a procedure. If so, counts that are grouped by the
+    # input's nodes must keep the input's order.
     is_given: bool
     statistics: Statistics
 
@@ -216,7 +217,7 @@ class _Rewriter:
         return plan
 
     def _asked(self, step: p.RollUp | p.SemiApply, below: p.Plan, place: _OuterRows) -> p.Plan:
-        """The step on top of ``below``, with its inner plan rewritten."""
+        """Put a subquery step on ``below``, and make its inner plan count matches if possible."""
         inside = place.inside(step)._replace(is_inner=True)
         mode = step.mode if isinstance(step, p.RollUp) else "exists"
         if isinstance(step, p.SemiApply) or step.value is None:
@@ -379,7 +380,10 @@ def _longest_run(
 
 
 def _is_join(step: p.Plan, gathered: Gathered) -> bool:
-    """Whether a step is a selective equality in a two-hop pattern, which ``memoize.py`` joins."""
+    """Whether a step is a selective equality filter in a two-hop pattern.
+
+    ``memoize.py`` turns such a filter into a hash join, which is faster than counting.
+    """
     if not isinstance(step, p.Filter) or getattr(step.predicate, "operator", "") != "=":
         return False
     is_within = len(gathered.links) == 2 and read_for(step, ()) <= gathered.columns

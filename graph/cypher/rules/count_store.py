@@ -53,7 +53,8 @@ def _stored(plan: p.Aggregation) -> p.CountStore | None:
             p.AllNodesScan(),
             p.Expand(into=False, names=None, relationship=str(name)),
         ]:
-            own = Variable(name)  # all relationships, found from the nodes at one end
+            # Expanding from all nodes is equivalent to a scan of the relationships.
+            own = Variable(name)
         case _:
             return None
     counted = None

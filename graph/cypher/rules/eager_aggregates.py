@@ -79,7 +79,8 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Step]) -> p
     found = partial_column(p.AggregateItem("", "count", (), False), own)
     inner = replace(inner, aggregates=tuple(own))
     names = tuple((item.name, int(Kind.OBJECT)) for item in own)
-    # The plan's size makes the name unique, since any nested subquery of this rule is smaller.
+    # The size of the inner plan makes this column name unique: any subquery that this rule has
+    # created inside that plan is smaller.
     row = f"{p.HIDDEN}row eager {len(walk(inner))}"
     joined = p.Apply(below, inner, row, tuple(seen), names, rows=below.rows)
     matched = p.Filter(joined, Binary(">", found, Literal(0)), rows=below.rows)

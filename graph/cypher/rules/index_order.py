@@ -77,7 +77,10 @@ class _Trace:
 
     @property
     def plain(self) -> bool:
-        """Whether later rules have nothing to gain by reordering or dropping duplicate rows."""
+        """Whether the steps all preserve row order, and include only a few expansions.
+
+        Later rules then gain nothing by reordering rows or by dropping duplicates.
+        """
         expansions = sum(isinstance(step, p.Expand) for step in self.steps)
         return not self.loose and expansions <= _PLAIN_EXPANSIONS_MAX
 
@@ -89,7 +92,8 @@ class _IndexOrderRule:
     numbers: Iterator[int]
 
     def visit(self, plan: p.Plan) -> p.Plan:
-        # An inner plan or a join's right side runs for one outer row at a time, or needs none.
+        # Visit inner plans and the right sides of joins with ``one_row=True``: they either run for
+        # one outer row at a time, or do not depend on the outer rows.
         outer = plan.parts if isinstance(plan, (p.Union, p.Stages)) else p.children(plan)[:1]
         inner = self if self.one_row else replace(self, one_row=True)
         plan = with_children(

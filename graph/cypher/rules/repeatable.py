@@ -41,7 +41,10 @@ def is_repeatable(plan: p.Plan) -> bool:
 
 
 def _order(step: p.Plan) -> tuple[bool, Key]:
-    """Return whether a plan's row order is deterministic, and a key by which a sort makes it so."""
+    """Return whether a plan's row order is deterministic, and a key of its rows (or None).
+
+    Sorting by all columns of that key makes the order deterministic.
+    """
     below = getattr(step, "input", None)
     inner = [_order(child)[0] for child in p.children(step) if child is not below]
     if isinstance(step, _CHOOSING) or (getattr(step, "mode", "") == "collect" and not all(inner)):
@@ -92,7 +95,10 @@ def _keeps_order(step: p.Plan) -> bool:
 
 
 def _key_behind(step: p.Plan, key: Key) -> Key:
-    """The key of a step's output. Rows may share a value of this key if they are identical."""
+    """Derive the key of a step's output from the ``key`` of its input.
+
+    Unlike a unique key, it allows duplicates, provided that the whole rows are identical.
+    """
     if isinstance(step, p.Project):
         return key_behind(key, step) or bound_by(step)
     return key if repeats_no_rows(step) and not (key and key & bound_by(step)) else None

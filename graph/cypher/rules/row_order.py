@@ -69,7 +69,8 @@ def row_order(plan: p.Plan) -> p.Plan:
     inner = _ordered(plan.inner)
     if has_state(inner):
         return replace(plan, inner=inner, each_row=True)
-    # A name that the inner plan assigns no longer holds what was imported.
+    # ``plan.plain`` names the imports that hold no entity. That is no longer certain for a name to
+    # which the inner plan assigns a new value.
     assigned = [assigned_by(step) for step in steps(inner) if not isinstance(step, p.Recall)]
     guards = _Judge(inner, frozenset(plan.plain).difference(*assigned)).guards()
     if guards == () and plan.plain and _Judge(inner, frozenset()).guards() == ():

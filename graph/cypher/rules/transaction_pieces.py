@@ -98,5 +98,8 @@ def plan_pieces(
 
 
 def _kind(kind: Kind | None) -> Kind | None:
-    """The kind of a column between pieces. Only the planner's entity kinds are exact."""
+    """The kind of a column that one piece passes to the next, or None if it is unknown.
+
+    Only NODE and RELATIONSHIP are kept, because the planner's other kinds are approximations.
+    """
     return kind if kind is Kind.NODE or kind is Kind.RELATIONSHIP else None

@@ -64,7 +64,8 @@ def first_rows(groups: IntArray, before: int, after: int) -> IntArray:
     while True:
         fresh = np.flatnonzero(groups[:looked_at] >= before)[::-1]
         first = np.full(count, -1, dtype=np.int64)
-        first[groups[fresh] - before] = fresh  # the last to be written is the first row
+        # ``fresh`` is descending, and the last assignment wins, so each group gets its first row.
+        first[groups[fresh] - before] = fresh
         if looked_at >= len(groups) or first.min() >= 0:
             return first
         looked_at = len(groups)

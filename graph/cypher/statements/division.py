@@ -43,8 +43,9 @@ _WARM_SECONDS = 5.0
 # The time that the statement's thread needs to merge one row of a part, and the maximum share of
 # the total time that merging may take.
 _MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
-# Parts that repeat work must be projected to finish within this share of the serial time. The
-# projection is optimistic: threads wait for the GIL, and the middle part has no hubs.
+# If parts repeat each other's work, a parallel run must be predicted to take at most this share of
+# the serial time. The margin is needed because the prediction is optimistic: it ignores waiting for
+# the GIL, and is based on the middle part, which has no hubs.
 _TIME_SHARE = 0.65
 # Parts that keep fewer cores than this busy may be slower than a serial run, as they repeat work.
 _CLEAR_GAIN = 2

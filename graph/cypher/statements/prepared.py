@@ -187,7 +187,8 @@ class Shape:
         state, known = (epochs, root.database, not root.dangling, self._counted), self._measured
         if state != known[0]:
             known = state, graph_magnitude(root, state[3])
-            if root.epoch not in epochs:  # otherwise the counts can still change in place
+            # Do not cache the result while this root can still change its counts in place.
+            if root.epoch not in epochs:
                 self._measured = known
         return known[1]
 
@@ -220,7 +221,8 @@ class Shape:
         statistics = replace(statistics, observed=observed) if observed else statistics
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
-        if len(asked) > 1:  # a single count cannot change relative to another
+        # Track label and type counts for replanning only if the planner had several to compare.
+        if len(asked) > 1:
             self._counted = tuple(sorted(asked.union(self._counted)))
         operator = compile_plan(plan, self.procedures, self.functions)
         operator = self._observations(root).watching(plan, operator)

@@ -588,7 +588,7 @@ class BackupLog(Action):
 
 @dataclass(frozen=True, slots=True)
 class RestoreDatabase(Action):
-    step: str  # BEGIN, END or CANCEL
+    step: str  # BEGIN, END, CANCEL or ACCESS
 
 
 @dataclass(frozen=True, slots=True)

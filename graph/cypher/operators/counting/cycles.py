@@ -26,9 +26,9 @@ __all__ = ["Matches", "matches"]
 
 # The rows of a batch, chosen so that its arrays stay in the second-level cache.
 _PIECE_ROWS = 1 << 15
-# A lookup table has one flag for each pair of nodes if that takes at most ``_EXACT_BYTES`` per
-# entry. Otherwise pairs share flags, with at least ``_SHARED_BYTES`` per entry up to the table's
-# limit.
+# ``_PairLookup`` has a one-byte flag for each possible pair of nodes, if that takes at most
+# ``_EXACT_BYTES`` per matrix entry. Otherwise several pairs share a flag, and the table gets at
+# least ``_SHARED_BYTES`` per matrix entry, but at most ``_TABLE_BYTES_MAX`` in total.
 _EXACT_BYTES, _SHARED_BYTES = 256, 16
 _TABLE_BYTES_MAX = 1 << 25
 
@@ -118,7 +118,8 @@ class _Join:
     def _extended(self, rows: Matches) -> Iterator[Matches]:
         """Extend partial matches by the unbound variable that produces the fewest rows."""
         links, places = self._network.links, rows.places
-        # By unbound variable and by adjacent bound variable: the number of neighbours of each row.
+        # ``ways[variable][source]`` has, for each row, the number of candidates for the unbound
+        # ``variable`` that are adjacent to the row's node ``source``.
         ways: dict[int, dict[int, IntArray]] = {}
         for source, column in places.items():
             for variable in links[source].keys() - places.keys():
@@ -127,7 +128,8 @@ class _Join:
         least = {variable: reduce(np.minimum, way.values()) for variable, way in ways.items()}
         variable = min(least, key=lambda variable: (least[variable].sum(), -len(ways[variable])))
         fewest = least[variable]
-        # Using one source for all rows saves a lookup table. Do so unless it walks much more.
+        # Expanding all rows from the same bound variable saves a lookup table. Do that unless it
+        # visits far more neighbours than choosing the best variable for each row.
         totals = {source: degrees.sum() for source, degrees in ways[variable].items()}
         source = min(totals, key=totals.__getitem__)
         if 2 * totals[source] <= 3 * (fewest.sum() + rows.length):

@@ -37,8 +37,9 @@ __all__ = ["Axes", "counted", "pair_bounds", "simplify", "zero"]
 # The variables by which the count is grouped, each with its candidate nodes. A count is a number
 # without an axis, a vector with one axis, and a sparse matrix with two.
 Axes = Sequence[tuple[int, IntArray]]
-# A matrix product with a small result may cover this factor more paths before it is split: adding a
-# path to an existing entry is that much cheaper than creating an entry.
+# A matrix product is split if it sums too many two-hop paths. If its result is small, that limit is
+# multiplied by this factor, since adding a path to an existing entry is that much cheaper than
+# creating an entry.
 _PATHS_PER_ENTRY = 8
 
 
@@ -151,7 +152,10 @@ def _close(network: FactorNetwork, middle: int, room: CountMemory) -> None:
 def _divided(
     network: FactorNetwork, middle: int, end: int, work_max: int
 ) -> Iterator[FactorNetwork]:
-    """Split a network by the nodes of ``end``, to limit each part's paths through ``middle``."""
+    """Split a network into parts, each with a subset of the nodes of variable ``end``.
+
+    ``work_max`` is the budget of two-hop paths through variable ``middle`` for each part.
+    """
     (onward,) = [pairs for other, pairs in network.links[middle].items() if other != end]
     works = network.links[end][middle].marks().applied(onward.degrees.astype(np.float64))
     for piece in pieces(works, work_max):

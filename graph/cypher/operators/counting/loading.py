@@ -39,9 +39,10 @@ __all__ = ["CompiledPattern", "Factors"]
 
 # The chunk length for testing candidates. It is large because they have few columns.
 _TESTED_ROWS = 1 << 17
-# Rows are copied out of a matrix if a sample puts them below 1 / ``_COPIED_SHARE`` of its entries.
-# Otherwise multiplying the whole matrix is faster. ``_TESTED_SHARE`` applies instead if copying
-# saves tests of the targets, or if the pattern is counted in pieces.
+# The needed rows of a stored matrix are copied if, by a sample, they hold less than
+# 1/``_COPIED_SHARE`` of its entries. Otherwise multiplying the whole matrix is faster. The
+# threshold is 1/``_TESTED_SHARE`` if copying saves predicate tests on the target nodes, or if the
+# pattern is counted in batches of start nodes.
 _COPIED_SHARE, _TESTED_SHARE = 12, 2
 _SAMPLED_NODES = 256
 # The bytes per relationship that ``Factors.opened`` needs: its ids, and a row in two matrices.
@@ -112,7 +113,9 @@ class Factors:
             raise CannotCountError
         self.terms = terms
         size = execution.chunk_rows
-        size = _TESTED_ROWS if size > CHUNK_ROWS else size  # else its values may be large
+        # Enlarge the chunks only if ``Execution.in_bulk`` did. Otherwise property values may be
+        # large.
+        size = _TESTED_ROWS if size > CHUNK_ROWS else size
         self._execution = replace(execution.alone(), chunk_rows=size)
         self._matrices: dict[int, AdjacencyMatrix] = {}  # the store's matrices, by link
         links, names = compiled.pattern.links, compiled.pattern.nodes
@@ -205,7 +208,7 @@ class Factors:
         """
         name, root = self._compiled.pattern.nodes[variable], self._execution.context.root
         matrix, side = self._matrices.get(found_by[0]), found_by[1]
-        # For the weights that ``sum_leaves`` computes later.
+        # Reserve memory for the weight of each node, which ``sum_leaves`` computes later.
         self._room.hold(8 * len(weights.nodes))
         for node, label in self._compiled.pattern.labels:
             if node != name or not len(weights.nodes):
@@ -233,7 +236,11 @@ class Factors:
         return Weights.of(nodes, totals if totals.max() > 1 else totals > 0)
 
     def _narrow(self, number: int, loaded: int) -> None:
-        """If a link keeps under half of an end's nodes, drop the rest and propagate the change."""
+        """Drop the candidate nodes that have no relationship for link ``number`` (a semi-join).
+
+        An end of the link is narrowed only if that removes over half of its candidates. The change
+        then propagates through the first ``loaded`` links.
+        """
         if self._compiled.pattern.links[number].role == "none":
             return
         ends, pairs = self._ends[number], self._pairs[((number, False),)]
@@ -260,7 +267,10 @@ class Factors:
         return self._loops[members]
 
     def _ways(self, members: Members) -> tuple[list[Link], list[Direction], Direction]:
-        """The links, their directions relative to the first, and the direction that fits all."""
+        """Return the links in ``members``, their directions, and the direction that fits all.
+
+        The direction of a reversed member is flipped, so that all are oriented like the first link.
+        """
         links = [self._compiled.pattern.links[number] for number, _ in members]
         ways = [
             flipped(link.direction) if is_turned else link.direction

@@ -26,7 +26,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["Measurer"]
 
-# Subtracting terms would round floats, unless they are multiples of this unit, as 3.5 is.
+# Inclusion-exclusion subtracts sums from each other, which could round floats. So it is used for
+# floats only if all are multiples of this unit, such as 3.5 or 0.25.
 _FLOAT_UNIT = 2.0**-10
 
 
@@ -68,7 +69,8 @@ class Measurer:
             found: dict[str, Vector] = {}
             with self._room.scope():
                 parts = self._parts(subject, compiled)
-                values = {}  # an average has two measures of one value
+                # Evaluate each argument only once: an average needs both its sum and its count.
+                values = {}
                 for measure, value in zip(measures, compiled.values, strict=True):
                     if measure.subject != subject:
                         continue
@@ -126,7 +128,8 @@ class Measurer:
         (kind,) = kinds
         numbers = [np.where(v.null_mask(), 0.0, v.data if v.kind is kind else 0.0) for v in values]
         limit, most = EXACT_MAX if kind is Kind.INT else np.inf, float(self._counts.max())
-        if len(parts) > 1:  # no term has more matches than the first
+        # The first term has the most matches, so its count bounds those of the other terms.
+        if len(parts) > 1:
             whole = self._weighed(parts[:1], [np.ones(len(numbers[0]))])
             most = float(whole.max()) * sum([abs(part.coefficient) for part in parts])
             limit = EXACT_MAX if kind is Kind.INT else EXACT_MAX * _FLOAT_UNIT

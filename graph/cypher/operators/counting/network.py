@@ -70,8 +70,8 @@ class FactorNetwork:
     def sum_leaves(self, kept: Collection[int]) -> None:
         """Repeatedly sum a variable with one neighbour into that neighbour, unless ``kept``."""
         while leaves := [v for v, links in self.links.items() if len(links) == 1 and v not in kept]:
-            # The last leaf was loaded last, so its matrix is already stored with the neighbour as
-            # rows.
+            # Take the leaf that was loaded last. Its matrix already has one row for each node of
+            # the neighbour, which is the layout that the sum needs.
             leaf = leaves[-1]
             ((root, pairs),) = self.links[leaf].items()
             self.weigh(root, pairs.flipped.summed(self.weights[leaf]))

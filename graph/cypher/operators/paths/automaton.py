@@ -106,7 +106,7 @@ class _Reached:
 
 
 class _StateDepths:
-    """The depth at which each node came into one state."""
+    """The search depth at which each node was reached in one state of the automaton."""
 
     def __init__(self, network: StoredNetwork) -> None:
         self._numbers = NodeNumbers(network)
@@ -119,7 +119,7 @@ class _StateDepths:
         self._depths[first:end] = depth + 1
 
     def of(self, nodes: IntArray) -> IntArray:
-        """One more than the depth of each node, or 0 if it has not come into the state."""
+        """Each node's depth plus 1, or 0 if the node has not been reached in this state."""
         return self._depths.take(self._numbers.find(nodes) + 1)
 
 
@@ -229,7 +229,10 @@ def _turned(transition: Transition) -> Transition:
 
 
 def _stay(network: StoredNetwork, nodes: IntArray) -> Found:
-    """The nodes that pass a test, as steps to themselves. The test reads no relationship."""
+    """Take a transition that follows no relationship: keep the nodes that pass its test.
+
+    The result has the form of an expansion in which each node leads to itself.
+    """
     allowed = network.allowed(nodes, nodes, nodes)
     places = arange(len(nodes)) if allowed is None else np.flatnonzero(allowed)
     return places, places, nodes[places]

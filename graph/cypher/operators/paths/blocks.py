@@ -174,7 +174,7 @@ class TrailsOperator(Operator):
         if self.mode is PathMode.ACYCLIC:
             (here, there), before = ends, trails.matrix(positions)
             fresh &= here != there
-            # The ends of the relationships so far are the nodes so far.
+            # A trail stores only relationships, so look up their ends to get its visited nodes.
             for nodes in root.relationship_ends(before.ravel()):
                 fresh &= ~(nodes.reshape(before.shape) == there[:, None]).any(axis=1)
         return fresh
@@ -226,7 +226,7 @@ class TrailsOperator(Operator):
     def _trails(
         self, execution: Execution, chunk: Chunk, rows: IntArray, nodes: IntArray, work_max: float
     ) -> Iterator[TrailBlock | _Stretch]:
-        """All blocks, also those whose trails are too short."""
+        """Yield the trails from ``nodes`` in blocks, including those below the minimum length."""
         allowed = self.repetitions_max(execution)
         budget, maximum, whole = execution.budget, execution.shorter(allowed), execution.limited(0)
         nothing = Histories.empty(len(rows))
@@ -390,7 +390,7 @@ class TrailsOperator(Operator):
         return LazyLists.made_by(kind, makers, counts, [each.length for each in ids])
 
     def _listed(self, ids: Histories, width: int, trails: IntArray) -> IntArray:
-        """Lists from left to right, also if the repetitions were walked the other way."""
+        """The ids of each trail in pattern order, even if it was traversed from right to left."""
         matrix = ids.matrix(trails)
         if self.reverse and ids.length:
             matrix = matrix.reshape(len(trails), -1, width)[:, ::-1].reshape(len(trails), -1)

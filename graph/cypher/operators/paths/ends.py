@@ -110,7 +110,7 @@ class _EndNodeSearch:
             stack.extend(part for part in following if len(part.pairs))
 
     def _halves(self, level: _HopLevel) -> list[_HopLevel]:
-        """A level that is too large, in two parts that share no input row; else nothing."""
+        """Split an oversized level in two by input row; return [] if it is small or has one row."""
         if len(level.pairs) <= _PAIRS_MAX:
             return []
         rows = level.pairs // self.width

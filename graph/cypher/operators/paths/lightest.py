@@ -144,7 +144,10 @@ class LightestSearch:
     def _of_tree(
         self, origin: int, tree: SearchTree, places: IntArray, skip: int = 0
     ) -> FoundPaths:
-        """The paths to ``places[skip:]``. The steps to all places decide the type of the totals."""
+        """Return the tree's paths to the nodes at ``places[skip:]``, with their total weights.
+
+        The skipped places also count in deciding whether the totals are integers or floats.
+        """
         paths, first = FoundPaths.of_tree(origin, tree, places[skip:]), np.zeros(1, dtype=np.int64)
         if len(places) == 1:
             nodes = paths.nodes(first)[0]
@@ -251,7 +254,7 @@ def _keep(
     best: dict[int, float],
     kept: dict[int, list[tuple[Walks, FloatArray]]],
 ) -> None:
-    """Remember the walks that are as light as the lightest to their ends."""
+    """Keep each end node's lowest weight in ``best``, and its walks of that weight in ``kept``."""
     for row, (node, total) in enumerate(zip(walks.nodes[:, -1].tolist(), totals, strict=True)):
         if target is not None and node != target:
             continue

@@ -4,13 +4,14 @@ A shortest path is a trail. So a node whose distance lies between the pattern's 
 and a breadth-first search finds all of these. What remains are the nodes that are *nearer* than the
 lower bound, the start itself among them: they are results only if a longer trail leads to them.
 
-1. The search follows walks, and so comes to the near nodes again. Those that it does not come to
-   are no results. With ``REPEATABLE ELEMENTS`` all others are. So they are in a directed pattern
-   with the lower bound 1, where the shortest walk back to the start is a cycle.
-2. Any other near node is *undecided*, and ``_Detours`` decides it exactly. A trail to it begins
-   with one of the start's relationships, and goes on in the graph without that relationship. That
-   is the same question with bounds that are lower by one. At the lower bound 0 the distance answers
-   it.
+1. The search follows walks, so it can reach a near node again. A near node that it does not reach
+   again is not a result. The other near nodes are results in two cases: with ``REPEATABLE
+   ELEMENTS``, and in a directed pattern with the lower bound 1, where the shortest walk back to
+   the start is a cycle.
+2. Otherwise they are *undecided*, and ``_Detours`` decides each exactly. A trail to such a node
+   begins with one of the start's relationships, and continues in the graph without that
+   relationship. That is the same problem with both bounds lowered by one. Once the lower bound
+   is 0, the node's distance gives the answer.
 
 Step 2 ends when no node is undecided. In a graph with many cycles the first few searches decide all
 of them, and in a graph with few cycles the searches see different parts of it. At worst it makes a
@@ -149,7 +150,8 @@ class ReachOperator(Operator):
             yield np.broadcast_to(rows, len(tree.nodes)), tree.nodes, NO_PAIRS
             return
         stepper = steps.stepper(execution, chunk, self.reverse)
-        # After a deferred error, the repeated predicate must see which input row reached a node.
+        # After a deferred error, the rows cannot share one search: the recheck of the predicate
+        # must see which input row reached each node.
         is_pooled = self.pooled and not has_deferred_error(execution)
         if is_pooled and len(rows) > 1 and execution.argument.length == 1:
             origins = Origins.at(rows[:1], sources[rows[:1]])
@@ -322,9 +324,10 @@ class _Detours:
     def search(
         self, trails: Origins, parents: IntArray, owners: IntArray, goals: IntArray
     ) -> Iterator[Reached]:
-        """Search from each of ``trails`` for the goals whose owner is its parent.
+        """Search onwards from each partial trail for the goals of the trail that it extends.
 
-        The goals must be sorted by owner, and then by node.
+        Trail ``i`` looks for each ``goals[j]`` with ``owners[j] == parents[i]``. The goals must be
+        sorted by owner, and then by node.
         """
         starts = np.searchsorted(owners, parents)
         counts = np.searchsorted(owners, parents, "right") - starts

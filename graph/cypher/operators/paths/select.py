@@ -28,12 +28,14 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["SelectPathsOperator", "path_count"]
 
-# When too many of an input row's trails reach the depth limit, an automaton looks for the row's
-# shortest walk. These are the thresholds for one row, and for all unfinished rows in equal shares.
+# Deepening the search gets expensive for an input row once many of its trails reach the depth
+# limit. The row then gets a breadth-first search for its shortest walk (``automaton.py``). "Many"
+# means over ``_ROW_TRAILS_MAX``, or over ``_TRAILS_MAX`` divided by the number of unfinished rows.
 _ROW_TRAILS_MAX = 512
 _TRAILS_MAX = 1 << 18
-# A row with more than ``_ALONE_FACTOR * _ROW_TRAILS_MAX`` cut-off trails is searched separately,
-# for up to ``_LENGTHS_MAX`` lengths from that of its shortest walk on.
+# If over ``_ALONE_FACTOR * _ROW_TRAILS_MAX`` of a row's trails reach the depth limit, the row is
+# searched alone (``_near_walks``). That search tries up to ``_LENGTHS_MAX`` path lengths, starting
+# with the length of the row's shortest walk.
 _ALONE_FACTOR, _LENGTHS_MAX = 4, 6
 
 
@@ -142,7 +144,10 @@ class SelectPathsOperator(Operator):
     def _near_walks(
         self, execution: Execution, chunk: Chunk, row: int, counts: IntArray, least: int
     ) -> Iterator[Chunk] | None:
-        """A row's paths, if it has enough that are not much longer than its shortest walk."""
+        """Search one row's paths using only relationships on its shortest or nearly shortest walks.
+
+        ``least`` is the length of the shortest walk. Returns None unless this finds enough paths.
+        """
         rows = np.array([row])
         for length in () if self.repeats else range(least, least + _LENGTHS_MAX):
             within = self.automaton.relationships(execution, chunk, row, length)

@@ -17,7 +17,10 @@ __all__ = ["SharedEnd", "walk_ends"]
 
 
 def walk_ends(network: Network, node: int, minimum: int, maximum: int | None) -> SearchTree:
-    """The ends of the walks from a node. Their depths count from ``minimum``, which is 0 or 1."""
+    """Find the nodes that walks of ``minimum`` (0 or 1) to ``maximum`` hops reach from ``node``.
+
+    A node's depth in the returned tree is its number of hops minus ``minimum``.
+    """
     starts = np.array([node])
     if minimum:
         steps = () if maximum == 0 else network.expand(starts)

@@ -184,7 +184,11 @@ class ShortestPathOperator(Operator):
     def _together(
         self, execution: Execution, chunk: Chunk, group: list[int]
     ) -> tuple[list[Chunk], int, list[int]]:
-        """Search for some rows at once: the sorted paths, their bytes, and the rows given up."""
+        """Search for the paths of all rows in ``group`` at once.
+
+        Returns the paths sorted by row, their size in bytes, and the rows whose search was
+        abandoned.
+        """
         budget, rows = execution.budget, np.array(group, dtype=np.int64)
         room = min(_HELD_BYTES_MAX, budget.left_bytes // 4)
         stepper = self.steps.bounded(execution).stepper(execution, chunk)

@@ -138,7 +138,7 @@ class Steps:
         return Stepper(network_of, None if self.alike else test, self.minimum, self.maximum)
 
     def bounded(self, execution: Execution) -> Steps:
-        """The steps with ``longest`` as their maximum, if its value in this run is lower."""
+        """Lower ``maximum`` to the length limit of a later filter (``longest``), if possible."""
         if self.longest is None or not self.longest[0].constant:
             return self
         value = self.longest[0].value(execution.context)

@@ -34,8 +34,8 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["VariableExpandOperator"]
 
 _BLOCK_ROWS = 8192
-# Pruning by a ``Corridor`` is no longer postponed once the trails exceed the first number in total,
-# or the second number per distinct node.
+# Pruning by a ``Corridor`` is postponed only while there are fewer than ``_UNPRUNED_TRAILS_MAX``
+# trails in total, and a block has fewer than ``_TRAILS_PER_NODE_MAX`` trails per distinct end node.
 _UNPRUNED_TRAILS_MAX, _TRAILS_PER_NODE_MAX = 1 << 20, 8
 
 

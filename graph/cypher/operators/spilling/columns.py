@@ -43,9 +43,9 @@ _VECTOR_BYTES, _STRING_BYTES, _ELEMENT_BYTES = 200, 64, 32
 # Sizes of objects are estimated from a sample. These limit its rows, the elements of each list, the
 # values of each map, and the nesting depth.
 _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
-# A table of lists stays in memory instead of being written once its lists have each occurred in
-# this number of chunks, on average. If the table has a long list, it is enough that one chunk has
-# this number of rows per list.
+# A ``ListTable`` that many rows share stays in memory instead of being written to the file. It
+# counts as shared once its average list has occurred in this number of chunks. A table with a long
+# list also counts as shared if a single chunk has this number of rows per list.
 _SHARING_ROWS = 8
 # Pinned shared values may use 1 / ``_PINNED_PARTS`` of the remaining memory.
 _PINNED_PARTS = 4
@@ -71,7 +71,7 @@ class ColumnCodec:
         self._budget = budget
         self._pinned: list[Any] = []
         self._numbers: dict[object, int] = {}
-        # For each table of lists, how many of its lists the chunks so far have used, with repeats.
+        # For each ``ListTable``, the number of its lists that a chunk uses, summed over all chunks.
         self._weighed: WeakKeyDictionary[ListTable, int] | None = None
         self.pinned_bytes = 0
 
@@ -121,7 +121,8 @@ class ColumnCodec:
         if vector.kind is Kind.STRING:
             return size + _STRING_BYTES * rows + int(lengths[~is_large].sum())
         small = vector.take(~is_large)
-        if (each := self.mean_bytes(small)) > _VECTOR_BYTES:  # rows may share them
+        # Several rows may refer to the same large object, so count each object only once.
+        if (each := self.mean_bytes(small)) > _VECTOR_BYTES:
             small = Vector(small.kind, distinct_objects(small.data)[0])
             each = self.mean_bytes(small)
         return size + 8 * rows + len(small) * each

@@ -32,7 +32,8 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["DeferredRows", "DistinctRows", "KeyTable"]
 
-# Below a LIMIT the table may soon be complete, so it gets this share of the memory that is left.
+# Below a LIMIT, the hash table of keys may use this share of the remaining memory before it spills.
+# The share is higher than usual, because the input may stop soon.
 _LIMITED_SHARE = 0.875
 
 

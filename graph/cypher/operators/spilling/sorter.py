@@ -83,7 +83,9 @@ class Sorter:
         self._needed_bytes += size + self._working_bytes(chunk)
         if budget.should_spill(self._needed_bytes, self._charged_bytes):
             self.spill()
-        else:  # ``size`` includes values counted by ``lend``; ``keep`` lets that charge end
+        else:
+            # ``size`` includes the values that expressions have already counted by ``lend``. Unlike
+            # ``charge``, ``keep`` lets that earlier count be released.
             budget.keep(size)
             self._charged_bytes += size
 
@@ -153,7 +155,8 @@ class Sorter:
         self.spill()
         budget = self._budget
         blocks = 2 * min(len(self._runs), _RUNS_MAX) if self._items else 1
-        budget.release(self._charged_bytes)  # for the blocks of an earlier reading
+        # If the rows were read before, the blocks of that read are still charged.
+        budget.release(self._charged_bytes)
         self._charged_bytes = min(blocks * self._block_bytes, budget.left_bytes // 2)
         budget.keep(self._charged_bytes)
         if self._items:

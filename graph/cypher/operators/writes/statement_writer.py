@@ -79,9 +79,10 @@ class StatementWriter:
         return WriteSet(allows_nested=self._budget.nested_properties)
 
     def apply(self, step: WriteSet, counters: Counters | None = None) -> None:
-        """Apply one step to the root, as ``partial``. Raises what ``Root.apply`` raises.
+        """Apply one write set by ``Root.apply(step, partial=True)``, which may raise.
 
-        ``counters`` are those of an overlay, which may have joined several changes into one.
+        If given, ``counters`` replace the root's counts of changes. They come from an overlay,
+        which may have merged several changes into one.
         """
         if step.empty:
             return

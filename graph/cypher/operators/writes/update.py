@@ -274,7 +274,7 @@ def _add(
         return
     maps = maps_of(vector, execution.context.root)
     if step.action == "replace":
-        # Of several replacements of one entity only the last one stays.
+        # If several rows replace the properties of the same entity, the last row wins.
         last = _last_of_each(ids)
         ids, maps = ids[last], list(compress(maps, last.tolist()))
         _remove_others(pending, kind, ids, maps, execution)

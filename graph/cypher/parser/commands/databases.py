@@ -18,7 +18,8 @@
     DROP ALIAS name [IF EXISTS] FOR DATABASE
     SHOW ALIAS[ES] [name] FOR DATABASE[S] [YIELD ... | WHERE ...]
 
-    BACKUP DATABASE    BACKUP LOG    RESTORE DATABASE BEGIN | PART | END | CANCEL
+    BACKUP DATABASE    BACKUP LOG
+    RESTORE DATABASE BEGIN | PART | END | CANCEL | ACCESS | DENIALS | STATUS
 
 A change of a database may end with ``WAIT [n [SECONDS]]`` or ``NOWAIT``.
 ``actors/database/statements/restore_statements.py`` has the parameters of BACKUP and RESTORE.

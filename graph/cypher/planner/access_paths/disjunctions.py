@@ -74,7 +74,8 @@ def with_disjunctions(
         if best is not None and not best.seek:
             union = replace(union, rows=min(union.rows, best.rows * _UNION_SHARE_MAX))
         best = union if best is None or union.rows < best.rows else best
-    # The most selective lookups come last, so that their guards are tested first.
+    # Each iteration wraps the access path so far. The most selective lookups are added last, so
+    # they are outermost, and their guards are tested first at run time.
     for lookups, guards in sorted(guarded, key=lambda each: -union_of(each[0]).rows):
         if best is not None:
             best = _with_guards(best, lookups, guards, wanted.known)

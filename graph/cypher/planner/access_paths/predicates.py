@@ -67,5 +67,6 @@ def _common_factors(predicate: s.Expression) -> list[s.Expression]:
     sides = [(a, b) for a, b in sides if _property(a) and isinstance(b, (s.Literal, s.Parameter))]
     if len(sides) == len(parts) and len(dict(sides)) == 1:
         return [*common, s.Binary("IN", sides[0][0], s.ListLiteral(tuple(b for _, b in sides)))]
-    # The common factors do not replace the OR. It comes first, since it may guard their errors.
+    # Keep the whole OR, and put it before the common factors: it may reject a row for which one of
+    # them would raise an error.
     return [predicate, *filter(is_simple, common)]

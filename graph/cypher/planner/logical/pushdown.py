@@ -152,8 +152,9 @@ def _stops(done: _Plan, start: _Stop, types: Types) -> Iterator[_Stop]:
             return
         if operator.has_state if is_simple(test) else not is_near or operator.needs_all_rows:
             return
-        # A predicate that must stay could become movable only by inlining a constant. Searching for
-        # one beyond other selections would take quadratic time in a chain of WITH ... WHERE.
+        # Stop at another selection if the predicate is complex and can fail. Only inlining a
+        # constant could make it movable, and searching further for one would take quadratic time in
+        # a chain of WITH ... WHERE.
         if isinstance(operator, Selection) and _must_stay(test, types):
             return
         yield _Stop(at, test, is_near, same_rows)
@@ -234,7 +235,10 @@ def _into_subquery(join: DependentJoin, tests: tuple[s.Expression, ...]) -> _Pla
 def _into_join(
     join: PatternJoin, test: s.Expression, added: tuple[s.Expression, ...], types: Types
 ) -> _Plan:
-    """Push ``test`` into a join as ``added``. Return the new operators, or none if it must stay."""
+    """Push the predicate ``test`` into a join. ``added`` are the predicates that the join gets.
+
+    Returns the operators that replace the join, or [] if the predicate cannot move there.
+    """
     for path in join.patterns:
         # A predicate on the path of shortestPath() would decide which path is the shortest.
         if path.shortest and (free_variables(test) & names_of_path(path) or not is_simple(test)):

@@ -142,7 +142,7 @@ def _without_fallible(
 
 
 def _repeated_parts(pattern: s.PathPattern) -> tuple[tuple[int, int], ...]:
-    """For each repeated part, return the length of one repetition and the minimum of the rest."""
+    """For each repeated part, return (hops per repetition, minimum hops of all other parts)."""
     # Leave out searches such as *BFS: no length limit applies to them, and they may match 0 hops.
     listed = [step for step in pattern.relationships if not getattr(step, "search", None)]
     repeated = [repetition(step) for step in listed if step.hops is not None]

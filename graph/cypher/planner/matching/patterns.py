@@ -180,7 +180,9 @@ class PatternSolver:
             return
         free = free_variables(expression) & self.names
         if not free and is_random(expression):
-            free = self.names  # evaluate it for each row, and not once before the pattern
+            # Make a test like ``rand() < 0.5`` depend on all variables, so that it runs for each
+            # match, and not once before the pattern.
+            free = self.names
         self.graph.predicates.append(Predicate(expression, free))
         self.estimates.add_predicate(expression, free)
         if isinstance(expression, s.HasLabels) and isinstance(expression.subject, s.Variable):
@@ -560,7 +562,8 @@ class PatternSolver:
         if not lookups or any(self.estimates.leads_to_one(e, self._source(e)) for e in edges):
             return None
         best = min(lookups, key=lambda path: path.rows)
-        # Averages do not tell whether a bound node is a hub, and one lookup costs next to nothing.
+        # Always take a single-row lookup. It costs almost nothing, whereas the bound node that
+        # would be expanded instead may be a hub, which average degrees do not show.
         if best.rows <= _SINGLE_ROWS:
             return best
         return best if _CLEARLY * self._cost_from(best) < self._cost_of(self.bound) else None

@@ -106,7 +106,8 @@ class Rechecks:
             return replace(path, leaf=replace(leaf, remainder=guard))
         if not (fallible := [test for test in answered if predicate_can_fail(test, self._types)]):
             return path
-        # If nothing else could exclude a failed row, its first candidate raises the error.
+        # ``is_last``: no other predicate, edge or node remains that could reject a row whose lookup
+        # failed. The first candidate for that row then raises the error.
         is_last = len(state.graph.predicates) <= len(answered) and not self._pending
         is_last = is_last and not state.graph.edges and len({*state.graph.nodes} - state.bound) < 2
         if not self._is_deferred(self._computed(fallible)):
@@ -212,7 +213,8 @@ class Rechecks:
         for each in state.graph.predicates:
             test = each.expression
             if (each.tested or self._is_copy(test)) and predicate_can_fail(test, self._types):
-                test = on_error(test, passes=True)  # another place reports its errors
+                # Ignore errors here, since a step test or a later clause has the same predicate.
+                test = on_error(test, passes=True)
             tests.append(Predicate(test, each.variables))
         graph = replace(state.graph, edges=[*map(copy, state.graph.edges)], predicates=tests)
         unmatched = state._replace(graph=graph)
@@ -233,7 +235,7 @@ class Rechecks:
     def _computed(self, tests: Iterable[s.Expression]) -> list[s.Expression]:
         """The predicates of a lookup or join, without those of the form ``n.id = row.id``.
 
-        Such a key fails only if the incoming ``row`` is no map. That is too rare for a recheck.
+        ``row.id`` fails only if ``row`` is not a map, which is too rare to justify a recheck.
         """
         return [test for test in tests if self._is_copy(test) or not self._reads_field(test)]
 

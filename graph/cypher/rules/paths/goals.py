@@ -40,7 +40,9 @@ def with_goal(
             p.Aggregation(below, keys, (p.AggregateItem(name, "min", (value,)),)) as least,
             *rest,
         ]:
-            # If a filter puts an upper bound on a group's minimum, paths above it cannot matter.
+            # In ``WITH b, min(cost) AS c WHERE c < 10``, a path that costs 10 or more cannot
+            # matter. So treat the aggregation as a projection, to find such bounds in later
+            # filters.
             if not is_random_step(least):
                 own += [p.Project(below, (*keys, (name, value))), *takewhile(_is_filter, rest)]
     if not any(_upper_bounds(_conditions(own, set()))):
@@ -71,7 +73,7 @@ def with_bounds(step: p.ShortestPath, readers: Sequence[p.Plan]) -> p.ShortestPa
 
 
 def _is_plain(step: p.Plan) -> bool:
-    """Whether a row that is dropped later can skip this step without any visible effect."""
+    """Whether dropping a row before this step has the same effect as dropping it afterwards."""
     return is_row_wise(step) and not is_random_step(step) and not asserts(own_parts(step))
 
 

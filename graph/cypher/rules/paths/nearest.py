@@ -44,7 +44,10 @@ class _PathColumns:
         self._lengths: dict[str, tuple[str, ...]] = {}
 
     def follow(self, step: p.Plan) -> bool:
-        """Track the next step. Return whether it keeps or drops all paths to a node together."""
+        """Update the tracked columns for the next step of the plan.
+
+        Returns False if the step might keep some paths to a node and drop others to the same node.
+        """
         if not isinstance(step, (p.BuildPath, p.Extend, p.Project, *_FILTERS)):
             return False
         if is_random_step(step) or asserts(own_parts(step)):

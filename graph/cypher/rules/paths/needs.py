@@ -109,7 +109,10 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
 
 
 def _steps_suffice(uses: PathUses, *, counts: bool) -> bool:
-    """Whether an UNWIND over paths can get single hops, without knowing which path has which."""
+    """Whether ``UNWIND nodes(p)`` or ``UNWIND relationships(p)`` can read one row per hop.
+
+    It can if later steps do not need to know which hops belong to the same path.
+    """
     step, lists = uses.expansion, [*map(s.Variable, uses.step_lists)]
     unwinds = [each for each in uses.bare if isinstance(each, p.Unwind) and each.source in lists]
     *earlier, consumer = uses.bare

@@ -24,8 +24,8 @@ from rayft.graph.cypher.rules.paths.shapes import cycle_test, follows_paths, is_
 
 __all__ = ["first_match", "needs_only_ends", "searched", "searches_each_row"]
 
-# The greatest lower bound, as in ``*16..``, for which a search is used. The search recurses once
-# for each hop of that bound.
+# A search is used only if the pattern's minimum length is at most this, as in ``*16..``. The search
+# recurses once for each hop of the minimum length.
 _MINIMUM_MAX = 16
 
 

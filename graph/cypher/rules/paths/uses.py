@@ -147,7 +147,10 @@ class PathUses:
         return with_expressions(step, self._measured)
 
     def _counting_rows(self, item: p.AggregateItem) -> p.AggregateItem:
-        """Make ``count(p)`` or ``count(target)`` read the path count, which is null if they are."""
+        """Rewrite ``count(p)`` or ``count(target)`` to count the column with the number of paths.
+
+        That column is null in the same rows as the path and its target.
+        """
         scope = self._scope
         names = scope.names | ({scope.expansion.target} - scope.later)
         names -= {scope.expansion.target} if scope.expansion.into else set()

@@ -51,14 +51,14 @@ __all__ = ["MANY_PATHS", "CompiledFold", "MethodParts", "PathMethodOperator", "R
 
 # Enumerating this number of paths takes as long as one pass over the graph for a small group.
 _FEW_PATHS = 1 << 13
-# An operator first tries to enumerate the paths. These are the maximum number of paths of that
-# trial, and the estimated memory of each.
+# An operator first tries to enumerate the paths, and gives up after at most ``MANY_PATHS``. It
+# gives up sooner if memory is short, assuming ``_TRIAL_PATH_BYTES`` for each path.
 MANY_PATHS, _TRIAL_PATH_BYTES = 1 << 19, 512
 # Up to this maximum length, a pattern seldom has far more paths than reachable relationships.
 _SHALLOW_HOPS = 6
-# From ``_FOREST_ROWS_MIN`` input rows on, up to ``_FOREST_PATHS`` paths per row are enumerated:
-# with so few paths, as in a forest, a shared pass gains nothing. For a very large input, a sample
-# of ``_SAMPLED_ROWS`` rows is tried first.
+# With at least ``_FOREST_ROWS_MIN`` input rows, paths are enumerated if there are at most
+# ``_FOREST_PATHS`` per row. With so few paths, as in a forest, a shared pass gains nothing. For a
+# very large input, a sample of ``_SAMPLED_ROWS`` rows is tried first.
 _FOREST_ROWS_MIN, _FOREST_PATHS, _SAMPLED_ROWS = 256, 8, 1_024
 _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WALK: "nothing"}
 
@@ -320,7 +320,8 @@ class PathMethodOperator(Operator):
             last[paths.ends] = values
         fold = Fold(compiled.operator, first, terms, last)
         if fold.operator in ("max", "min"):
-            if fold.has_nulls:  # a comparison with null does not give null here
+            # Unlike a sum, a running minimum or maximum need not become null after a null operand.
+            if fold.has_nulls:
                 raise MustListError
             return fold
         # Below this bound no sum overflows, and floats hold a sum of integers exactly.

@@ -29,18 +29,22 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["BestPathsOperator"]
 
-# The relative error of a cost through rounding, and the limit on extra paths within that error.
+# Two costs may differ by the fraction ``_ROUNDING`` through rounding alone. Up to
+# ``_NEAR_TIES_MAX`` extra paths are output whose costs are that close to the last wanted path's.
 _ROUNDING, _NEAR_TIES_MAX = 1e-12, 64
 # The hop limits with which shortest paths are searched before all reachable nodes are read.
 _LENGTHS = (2, 8, 64)
-# The cost limits with which cheapest paths are searched first, in multiples of the mean weight, and
-# the size of the sample for that mean.
+# Before it reads the whole graph, a search for cheapest paths tries the cost limits ``_RADII``, in
+# multiples of the mean weight. That mean is estimated from ``_SAMPLED_WEIGHTS`` weights.
 _RADII, _SAMPLED_WEIGHTS = (8, 32), 64
 _BATCH_PATHS_MAX = 1_024
 
 
 class _Wanted(NamedTuple):
-    """How many ``paths`` to find, up to ``cost_max``; with ``ties``, all that equal the last."""
+    """Asks for the best ``paths`` paths that cost at most ``cost_max``.
+
+    With ``ties``, all further paths with the same cost as the last one are wanted, too.
+    """
 
     paths: int
     cost_max: float
@@ -107,7 +111,8 @@ class BestPathsOperator(PathMethodOperator):
             best = self._first(execution, group, paths, fold, _Wanted(count, cost_max, ties))
             if len(best) >= count:
                 break
-        if len(best) < count and fold.has_nulls:  # the paths that cost null come next
+        # Paths whose cost is null would fill the remaining places, and only a listing finds them.
+        if len(best) < count and fold.has_nulls:
             raise MustListError
         return slices(self._rows(group, paths, best), execution.chunk_rows)
 

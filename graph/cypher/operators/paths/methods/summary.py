@@ -42,10 +42,12 @@ __all__ = ["PathSummaryOperator"]
 
 # If only reachability matters, a group with fewer rows than this uses a search for each row.
 _SHARING_ROWS_MIN = 16
-# An existence test first searches ``_NEAR_HOPS`` hops, and then searches fully for the undecided
-# rows. That pays only if it decides all rows, so it is skipped from ``_NEAR_ROWS_MAX`` rows on.
+# An existence test first searches only ``_NEAR_HOPS`` hops, and then searches fully for the rows
+# without a match. The short search pays only if it finds a match for every row, so it is skipped
+# for ``_NEAR_ROWS_MAX`` rows or more.
 _NEAR_HOPS, _NEAR_ROWS_MAX = 2, 4_096
-# With more nodes than this per end node, the nodes that lead to no end are removed first.
+# If fewer than 1 in this number of the subgraph's nodes are valid path ends, the nodes from which
+# no such end is reachable are removed first.
 _NODES_PER_END = 16
 # The relative cost of an enumerated path if the pattern continues after it. It is high because the
 # next expansion must avoid each path's relationships, and so cannot share work between paths.
@@ -143,7 +145,8 @@ class PathSummaryOperator(PathMethodOperator):
         folds = [self.fold_of(execution, group, paths, at) for at in range(len(plan.measures))]
         pairs = zip(plan.measures, folds, strict=True)
         if inexact := [each for each, fold in pairs if _may_round_otherwise(each, fold, way)]:
-            # The order of a sum over many rows is not defined anyway.
+            # List the paths if possible, so that floats round as in the query. Sums over paths get
+            # a lower limit, since the order of their additions is undefined anyway.
             paths_max = _EXACT_TOTAL_PATHS if all(each.is_total for each in inexact) else MANY_PATHS
             listed = self.listed_if_few(execution, group, paths_max)
             if listed is not None:
@@ -200,7 +203,10 @@ class PathSummaryOperator(PathMethodOperator):
         return self._joined(execution, group, paths, found, on)
 
     def _nearest_first(self, found: Chunk, paths: PathSet, positions: IntArray) -> Chunk:
-        """Sort rows by their distance, as a listing does. Programs rely on that along a chain."""
+        """Sort the rows by distance from the source, which is the order of listed paths.
+
+        Client programs rely on this order when they follow a chain of nodes.
+        """
         plan, subgraph = self.plan, paths.subgraph
         apart = [each for each in plan.measures if each.wanted is p.Wanted.EACH]
         if lengths := [each.name for each in apart if each.fold == p.PATH_LENGTH]:
@@ -259,7 +265,8 @@ class PathSummaryOperator(PathMethodOperator):
         sizes = np.bincount(right, minlength=len(paths.ends) + 1)  # the position -1 has no rows
         starts, counts = (sizes.cumsum() - sizes).take(left), sizes.take(left)
         if not step.into and step.target not in found.columns:
-            # Only a repeated predicate can read the target here, and every end node passes it.
+            # Fill the target column with an arbitrary end node. Only the recheck of a predicate can
+            # still read the column, and every end node passes that predicate.
             end = paths.subgraph.nodes[paths.ends.argmax()]
             found = found.with_columns({step.target: Vector(Kind.NODE, np.full(found.length, end))})
         if step.relationship is not None and not self.plan.continued:
