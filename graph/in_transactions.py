@@ -277,7 +277,9 @@ class BatchedStatement:
         parameters = {**self._parameters, **unfolded.parameters}
         inner = self._inner_statement(replace(self._prepared, shape=shape), parameters)
         inner._until_zero = unfolded.until_zero
-        inner._missing = frozenset()  # a batch that lacks a parameter fails, and is reported
+        # Skip the up-front check for missing parameters. A batch that lacks one fails by itself,
+        # and the call reports that failure.
+        inner._missing = frozenset()
         return inner
 
     def _next_batch(self, shape: PieceShape, batches: InTransactions) -> BatchStep | None:
@@ -331,7 +333,8 @@ class BatchedStatement:
         if self._inner is not None:
             self._inner.done(result, name)
             return
-        held: Iterator[tuple[int, Any]] = result.chunks()  # the columns of a step are vectors
+        # The result of an intermediate step holds vectors, not lists of Python values.
+        held: Iterator[tuple[int, Any]] = result.chunks()
         chunks = [
             Chunk(dict(zip(result.fields, vectors, strict=True)), length)
             for length, vectors in held

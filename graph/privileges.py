@@ -84,10 +84,11 @@ def privileges(
     """The privileges that one GRANT or DENY stands for.
 
     Args:
-        action: the value of an ``GraphAction``, or a key of ``COMPOUND_ACTIONS``.
-        labels: the nodes that it is about; for SET LABEL and REMOVE LABEL, the labels to set or
-            remove. None stands for ``*``, and no label for no node, as after ``RELATIONSHIPS T``.
-        types: likewise, the relationships.
+        action: the value of a ``GraphAction``, or a key of ``COMPOUND_ACTIONS``.
+        labels: the labels of the covered nodes; for SET LABEL and REMOVE LABEL, the labels to set
+            or remove. None stands for ``*``. If it is empty, as for ``RELATIONSHIPS T``, no node
+            is covered.
+        types: the types of the covered relationships, in the same form.
         keys: the property keys in braces; None stands for ``*``.
     """
     actions = COMPOUND_ACTIONS.get(action) or (GraphAction(action),)

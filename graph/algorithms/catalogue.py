@@ -43,7 +43,7 @@ class Job:
     algorithm: str
     graph: Graph
     options: Mapping[str, Any]
-    wanted: frozenset[str]  # columns that somebody will read
+    wanted: frozenset[str]  # the result columns that the caller will read
 
     @property
     def work(self) -> float:

@@ -127,7 +127,8 @@ class _Angles:
 
     def compare(self, left: Array, right: Array) -> Array:
         columns = self._points.take(right, axis=0)
-        # In a search ``right`` begins with ``left``, whose points need not be gathered twice.
+        # In a kNN search, each row of ``right`` starts with the nodes of ``left``. Their points are
+        # then sliced from ``columns`` instead of being gathered again.
         shared = np.array_equal(left, right[:, : left.shape[1]])
         rows = columns[:, : left.shape[1]] if shared else self._points.take(left, axis=0)
         found: Array = rows @ columns.transpose(0, 2, 1)
@@ -135,7 +136,8 @@ class _Angles:
 
     def exact(self, nodes: Array, others: Array) -> Array:
         own, factors = self._units(self._vectors[nodes])
-        # The others need no centring, because the numbers of a centred vector add up to 0.
+        # Pearson's correlation needs only ``own`` to be centred. Its numbers add up to 0, so
+        # centring the other vectors would not change the dot products.
         products = self._vectors.take(others, axis=0).astype(np.float64) @ own[:, :, None]
         theirs = self._factors.take(others)
         found = cosine.similarities(products[:, :, 0] * theirs)

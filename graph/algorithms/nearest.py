@@ -122,10 +122,11 @@ def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str])
 class _NeighbourLists:
     """The best neighbours of each node so far.
 
-    An entry is one integer, so that sorting a row puts the best first: from the top, its bits are
-    the negated score, the neighbour, and whether that is new (not yet compared with the others). A
-    place that is still empty holds the node itself. Offers wait until there are enough of them to
-    be merged into many rows at once.
+    Each entry is packed into one integer, so that sorting a row puts the best neighbour first. The
+    high bits hold the negated score, followed by the neighbour. The lowest bit says that the
+    neighbour is new (not yet compared with the others). An empty entry holds the node itself.
+
+    Candidate neighbours (offers) are buffered, and then merged into many rows at once.
     """
 
     def __init__(self, count: int, kept: int) -> None:
@@ -216,8 +217,8 @@ class _KnnSearch:
         """Compare each node with all others."""
         nodes = np.arange(self._count, dtype=np.int32)
         self._budget.charge(16 * self._count * self._width)
-        # Each block gathers the values of all nodes, so it has some tens of rows to share that
-        # cost.
+        # Each block of rows has to gather the values of all nodes. Blocks have some tens of rows,
+        # to amortize that cost.
         for block in self._blocks(self._count, self._count // 2):
             rows = nodes[block]
             scores = self._compare(rows[None], nodes[None])[0]
@@ -305,7 +306,7 @@ class _KnnSearch:
         found = np.repeat(np.arange(count, dtype=np.int32)[:, None], limit, axis=1)
         places = np.arange(limit)
         for block in self._blocks(count if matrix.nnz else 0, limit):
-            # The sample is a stretch of the node's row that begins at random, and wraps around.
+            # Sample consecutive neighbours from a random offset, wrapping around at the row's end.
             lengths = degrees[block, None]
             shifted = places + (rng.random(lengths.shape) * lengths).astype(np.int64)
             shifted -= lengths * (shifted >= lengths)

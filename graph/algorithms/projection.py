@@ -67,9 +67,10 @@ POSITIONS_MAX = 2**31 - 2
 
 
 class Rows(NamedTuple):
-    """Relationships grouped by one end, ``starts[i] .. starts[i + 1]`` for the node at ``i``.
+    """Relationships grouped by one of their end nodes, in CSR form.
 
-    ``edges`` are their places in the graph's arrays.
+    The node at position ``i`` has the slice ``starts[i] : starts[i + 1]`` of ``neighbours`` and
+    ``edges``. ``edges`` has each relationship's index in the arrays of the ``Graph``.
     """
 
     starts: PositionArray

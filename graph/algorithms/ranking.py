@@ -382,7 +382,7 @@ class _SearchBatch:
         self.levels = np.full(cells, -1, dtype=np.int32)
 
     def dependencies(self, budget: Budget) -> FloatArray:
-        """Brandes' dependency of the searches on each node, summed over them."""
+        """Return each node's dependency score (Brandes), summed over the batch's searches."""
         front = self.first
         self.paths[front], self.levels[front] = 1, 0
         fronts = []

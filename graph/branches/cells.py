@@ -81,7 +81,7 @@ def _changed_sparse(
     check: Check,
     packings: tuple[Packing, Packing],
 ) -> list[list[tuple[IntArray, IntArray]]]:
-    """For each side, the ids and names of its cells that the other side may not have."""
+    """For ``old`` and for ``new``, list the (ids, name numbers) of the cells that may differ."""
     nothing: IntArray = np.empty(0, dtype=np.int64)
     sides = [[(nothing, nothing)], [(nothing, nothing)]]
     before, after, empty = old.chunks.copy(), new.chunks.copy(), SparseChunk(None, NO_ROWS)
@@ -89,8 +89,8 @@ def _changed_sparse(
     repacked = packings[0].differences(packings[1])
     for number in sorted(before.keys() | after.keys()):
         first, second = before.get(number, empty), after.get(number, empty)
-        # Opened roots share a chunk with equal bytes even if their catalogs number names
-        # differently.
+        # Skip a shared chunk, unless it was opened from blocks and the two catalogs number their
+        # names differently. The same bytes may then stand for different labels or keys.
         if first is second and (renamed is None or first.stored is None):
             continue
         is_comparable = renamed is None and diverged is None and number not in repacked
@@ -127,7 +127,8 @@ def changed_cells(
     if old is new:
         return found[0]
     before, after = ({} if array is None else array.chunks.copy() for array in (old, new))
-    # The cell of a string or an object is its number in a heap, and means nothing in another.
+    # Cells store strings and objects as indexes into a heap. From the index ``diverged`` on, the
+    # two heaps may differ, so equal cells no longer imply equal values.
     diverged = None
     if isinstance(old, Column) and isinstance(new, Column):
         diverged = _first_difference(old.heap, new.heap)

@@ -333,7 +333,7 @@ def _are_related(rule: Rule, new: Rule) -> bool:
 
 
 def drop_rule(write_set: WriteSet, rule: Rule) -> None:
-    """Add the removal of an index or a constraint."""
+    """Add a step to ``write_set`` that drops an index or a constraint."""
     is_constraint = isinstance(rule, ConstraintInfo)
     (write_set.drop_constraint if is_constraint else write_set.drop_index)(rule.name)
 

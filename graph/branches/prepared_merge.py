@@ -53,7 +53,9 @@ class PreparedMerge:
             fork = WriteFork(self.merged, WriteSet())
             fork.catch_up(missed)
             self.merged = root = fork.in_place_of(parent)
-            if root is not None:  # a diff omits projections, and entities created and then deleted
+            # The fork caught up through a diff, which omits projections and the ids of entities
+            # that were created and deleted again. Take both from the parent.
+            if root is not None:
                 root.projections = parent.projections
                 root.skip_ids_of(parent)
         return True

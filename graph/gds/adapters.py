@@ -406,7 +406,8 @@ def _pairs(run: Invocation, found: Columns, **more: Any) -> AlgorithmResult:
 )
 def _node_similarity(run: Invocation) -> AlgorithmResult:
     given = run.configuration
-    # Clients send both topK and bottomK with their defaults, so only another value counts.
+    # Clients send both topK and bottomK even if the user set neither. So an option counts as set
+    # only if it differs from the default.
     bottom = given["bottomK"] if given["bottomK"] != _K else None
     if (bottom and given["topK"] != _K) or (given["topN"] and given["bottomN"]):
         raise refusal(

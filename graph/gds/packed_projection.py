@@ -235,7 +235,10 @@ class PackedProjection:
     def chosen(
         self, what: str, known: Any, names: Sequence[str], *, wildcard: bool = True
     ) -> tuple[str, ...]:
-        """Resolve '*' among names. Raises ``GraphError`` if one of them is not ``known``."""
+        """Return ``names`` without repeats, or all ``known`` names for the wildcard '*'.
+
+        Raises ``GraphError`` if a name is not ``known``.
+        """
         if wildcard and "*" in names:
             return tuple(known)
         for name in names:

@@ -37,7 +37,8 @@ def counts_of(root: GraphReads) -> Root:
     """
     if root.restrictions is None:
         return cast(Root, root)
-    # An overlay with changes has already raised on the access to ``restrictions``.
+    # An overlay that gets here has no changes, so its base view is equivalent. With changes,
+    # reading ``root.restrictions`` above would have raised ``NeedsRootError``.
     view = root.base if isinstance(root, Overlay) else root
     return cast(Root, _ViewEstimates(cast("RestrictedRoot", view)))
 
@@ -101,7 +102,7 @@ class _ViewEstimates:
     def _nodes(self, label: str | None) -> tuple[IntArray, int]:
         view, root = self._view, self._root
         found, is_exact = [np.empty(0, dtype=np.int64)], True
-        weights = [np.empty(0)]  # how many nodes each one of the sample stands for
+        weights = [np.empty(0)]  # the number of nodes that each sampled node represents
         sources = view._sources(label)
         for source in sources:
             total = root.node_count if source is None else root.label_count(source)

@@ -153,7 +153,10 @@ class Visibility:
         return tuple([name for name in names if rule.may_allow(name)])
 
     def hides_among(self, types: tuple[str, ...] | None) -> bool:
-        """Whether an expansion over a result of ``self.types`` may find denied relationships."""
+        """Whether expanding ``types`` may find relationships that the user is denied.
+
+        ``types`` must already have been narrowed by ``self.types``.
+        """
         unlisted = types is None and not self.rules.relationships.allows_all
         return unlisted or self.splits_types()
 

@@ -335,7 +335,8 @@ class CheckedWrites:
         """Whether the user sees an entity, and its values of all keys that must be unique."""
         root, ids = self._root, _ids(holder)
         exists = root.has_node(holder) if of_nodes else root.has_relationship(holder)
-        if not exists:  # the refused write set creates it, with the user's own values
+        # The refused write set would have created this entity, so the user supplied its values.
+        if not exists:
             return True
         rules = [
             rule

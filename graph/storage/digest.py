@@ -250,7 +250,7 @@ def _of_sparse_chunk(table: CellTable[Any], number: int, heap: Heap | None, anew
 def _of_stretches(
     starts: IntArray, offsets: IntArray, tags: TagArray, cells: IntArray, heap: Heap | None
 ) -> Iterator[bytes]:
-    """Cut cells at ``starts``, and yield the digest that each stretch would have as a chunk."""
+    """Split sparse cells at ``starts``, and hash each slice as if it were a dense chunk."""
     values = None
     if heap is not None:
         numbers = np.where(tags >= STRING, cells, 0)

@@ -126,7 +126,8 @@ class Overlay:
             and self._type_names is root.type_names
         )
 
-    if TYPE_CHECKING:  # see ``_of_root``
+    # At run time, properties made by ``_of_root`` delegate all other reads to the root.
+    if TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> Any: ...
 

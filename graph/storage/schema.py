@@ -336,7 +336,8 @@ class Schema:
         self.enforcing: MutableMapping[str, tuple[ConstraintInfo, ...]] = {}
         self.is_closed = False
         self._declarations: dict[tuple[str, str], Declaration] = {}  # a cache
-        # If a constraint covers an index, the constraint's own index serves both.
+        # If a plain index and a constraint's index have the same properties, the constraint's index
+        # serves both. Sorting it last makes it win in ``_by_form``.
         ranked = sorted((indexes or {}).values(), key=lambda index: index.unique)
         self._by_form: MutableMapping[_Form, Index] = {_form(one.info): one for one in ranked}
         for index in (indexes or {}).values():

@@ -611,7 +611,7 @@ class _SnapshotLoader:
                 before = root.ranges[index.info.name]
                 entries = before.with_many(keys, ids)
                 root.ranges = {**root.ranges, index.info.name: entries}
-                # A merge brings runs that were stored back into memory.
+                # Count new runs in full, since a merge loads stored runs back into memory.
                 merged = [
                     part[0].memory_bytes for part in entries.parts if part not in before.parts
                 ]

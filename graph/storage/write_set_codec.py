@@ -196,7 +196,9 @@ def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
         if len(out) > WRITE_SET_BYTES_MAX:
             raise write_set_too_large()
     if len(out) > WRITE_SET_BYTES_MAX // _MATRIX_EXPANSION and has_matrices(out):
-        return encode(write_set)  # whatever is in the log must also fit into version 1
+        # Encode again without matrices. A logged write set must also fit the size limit in version
+        # 1, and this one might not.
+        return encode(write_set)
     for tag, data in annexes:
         out.append(tag)
         out += _U32.pack(len(data))

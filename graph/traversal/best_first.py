@@ -54,9 +54,9 @@ class RankedPath(NamedTuple):
 class _Estimated(NamedTuple):
     """The graph that A* searches, with its exact heuristic.
 
-    Its node ids and relationship ids are the positions and entries of the path set's subgraph.
-
-    For each node, ``last`` is the cost of ending there, and ``rest`` the least cost to any end.
+    In place of real ids, ``graph`` holds the node and edge indexes of the path set's subgraph. For
+    each node, ``last`` is the cost of ending a path there, and ``rest`` is the least cost from
+    there to any end node.
     """
 
     graph: Subgraph

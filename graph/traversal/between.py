@@ -98,5 +98,6 @@ def _is_hub_beside(near: BreadthFirst, far: BreadthFirst) -> bool:
     if not isinstance(network, StoredNetwork) or far.numbers.count > network.narrow_nodes_max:
         return False
     if network.rules is not None or network.root.restrictions is not None:
-        return False  # to count the steps would cost as much as to take them
+        # With filters or restrictions, finding the degree costs as much as the expansion itself.
+        return False
     return len(network.incident(int(near.frontier[0]))[1]) > Network.narrow_entries_max

@@ -34,7 +34,8 @@ __all__ = [
     "steps_within",
 ]
 
-# SciPy's work for each node and entry of a subgraph: to prepare a search, and to search it all.
+# SciPy's cost per node and edge of a subgraph: ``_PREPARING_WORK`` to set up a search, and
+# ``FULL_SEARCH_WORK`` to search the whole subgraph.
 _PREPARING_WORK, FULL_SEARCH_WORK = 0.125, 4
 # A depth-limited search extrapolates its total work from the work so far, by at most this factor.
 _FORECAST_MAX = 8

@@ -32,7 +32,8 @@ _QUEUE_MAX = 192
 _NODES_AT_A_TIME = 16
 # SciPy's work for each node and entry of a subgraph, to prepare a search.
 _PREPARING_WORK = 0.25
-# A complete search of this many nodes and entries costs about as much as one more call of SciPy.
+# A subgraph with up to this many nodes plus edges is searched completely, not within a growing
+# radius. That costs about as much as the overhead of one more SciPy call.
 _SMALL_SIZE_MAX = 4_096
 _NODE_BYTES = 250
 # The work of a single-source search: a fixed part, and a part for each node that it reaches.
@@ -57,8 +58,9 @@ class CheapestPaths:
         """A cheapest path with its cost. Consecutive routes to one target share a search, too."""
         shares_target = self._last_pair[1] == target and self._last_pair[0] != source
         self._last_pair = source, target
-        # Search backwards only if a subgraph exists. That proves all weights valid, including those
-        # that a forward search would never read.
+        # Search backwards from a repeated target only if the network has been copied to a subgraph,
+        # which validates all weights. Otherwise the backward search could fail on a weight that a
+        # forward search would never read.
         if not shares_target or self.network.compact() is None:
             tree = self.tree(source, np.array([target]))
             path = tree.path_to(target)
@@ -92,7 +94,7 @@ class CheapestPaths:
     def trees(self, sources: IntArray, targets: IntArray | None) -> Iterator[SearchTree]:
         """The ``tree`` of each source. SciPy takes blocks of sources once that is cheaper."""
         network, done = self.network, 0
-        saving = 0  # the work that blocks would have saved so far
+        saving = 0  # the work that batching the sources in SciPy would have saved so far
         while done < len(sources):
             compact = network if isinstance(network, SubgraphNetwork) else network.compact()
             if compact is not None and saving >= compact.scipy_work(0, by_weight=True):
@@ -106,7 +108,8 @@ class CheapestPaths:
             if compact is not None:
                 count = len(compact.subgraph.nodes)
                 saving += _SEARCH_WORK + compact.work - begun - _BLOCK_NODE_WORK * count
-                if _has_all(tree, targets):  # a block cannot stop at the targets
+                # This search stopped at its targets, but a batch would visit the other nodes, too.
+                if _has_all(tree, targets):
                     saving -= _REACHED_WORK * (count - len(tree.nodes))
 
     def _block(self, compact: SubgraphNetwork, sources: IntArray) -> Iterator[SearchTree]:
@@ -137,7 +140,10 @@ def _search(
     earlier_work: int,
     radius: float,
 ) -> SearchTree:
-    """Search by the best method. An earlier attempt has found no answer within ``radius``."""
+    """Search from ``source``, and switch to a faster method as the search grows.
+
+    ``radius`` is the cost up to which an earlier attempt has searched without an answer.
+    """
     search: _Dijkstra | Relaxation = _Dijkstra(network, source, targets, cost_max)
     begun, scipy_at = network.work - earlier_work, inf
     if isinstance(network, SubgraphNetwork):
@@ -178,7 +184,10 @@ def _by_scipy(
 
 
 class _Dijkstra:
-    """Dijkstra's algorithm with a binary heap, which gives up when it ``is_wide``."""
+    """Dijkstra's algorithm with a binary heap.
+
+    It sets ``is_wide`` when the caller should switch to the vectorized ``Relaxation``.
+    """
 
     def __init__(
         self, network: Network, source: int, targets: IntArray | None, cost_max: float

@@ -21,7 +21,8 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["scipy_breadth_first", "scipy_depth_first", "scipy_dijkstra", "scipy_dijkstra_block"]
 
-# To cut a search off at a depth, depths are first computed for only this number of nodes.
+# SciPy's search has no depth limit, so its result is truncated afterwards. To find the cut, depths
+# are first computed for this number of leading nodes, and for more only if needed.
 _FIRST_NODES = 4_096
 
 
@@ -66,8 +67,8 @@ def scipy_breadth_first(
 def _depths(order: Positions, before: Positions, start_count: int, depth_max: int) -> IntArray:
     """The depths of the first nodes of a breadth-first order, as far as ``depth_max``."""
     children = np.bincount(before.take(order[start_count:]), minlength=len(before)).take(order)
-    # In breadth-first order, the children of the first n nodes directly follow the start nodes. So
-    # the running sum of children at the end of one level is the end of the next level.
+    # In breadth-first order, if one level ends at index n, the next ends at ``start_count`` plus
+    # the number of children of the first n nodes. ``following`` holds these running sums.
     children[:1] += start_count
     following = children.cumsum(out=children).data
     end, ends, count = start_count, [0, start_count], len(order)

@@ -12,7 +12,8 @@ from rayft.graph.traversal.tree import ParentLinks, SearchTree
 
 __all__ = ["depth_first_trees"]
 
-# The search reports its tree whenever that has grown by this factor, or by this many nodes.
+# The search yields its tree whenever the tree has grown by the factor ``_GROWTH``, or by
+# ``_VISITS_MAX`` nodes.
 _GROWTH, _VISITS_MAX = 4, 1 << 16
 _NODE_BYTES = 600
 

@@ -48,7 +48,8 @@ class Distances:
         self.target = target
         self._backward = network.reversed()
         self._search = BreadthFirst(self._backward, [target])
-        self._numbers, self._beyond = self._search.numbers, 1  # the bound for nodes not reached
+        # ``_beyond`` is the lower bound on the distance of all nodes that are not reached yet.
+        self._numbers, self._beyond = self._search.numbers, 1
         self._trees: Iterator[tuple[SearchTree, int]] | None = None
         self._ends: IntArray = np.ones(1, dtype=np.int64)  # the number of nodes up to each depth
         self._credit, self._spent = _FIRST_WORK, 0
@@ -72,7 +73,10 @@ class Distances:
         return self._search.depth >= DEEP_LEVELS and self._numbers.count < self._search.depth**3
 
     def make_exact(self, node: int) -> None:
-        """Search until the distance of a node is known, by many levels at a time from now on."""
+        """Extend the backward search until the exact distance of ``node`` is known.
+
+        From this call on, the search advances by many levels at a time.
+        """
         self._trees = self._trees or growing_trees(self._backward, np.array([self.target]))
         while not self._numbers.has(node) and self._beyond < FAR:
             self._grow()
@@ -94,7 +98,7 @@ class Distances:
             self._beyond, self._next_work = len(self._ends), 4 * len(tree.nodes)
 
     def is_outworked(self, work: int) -> bool:
-        """Whether all distances are exact, and took far less than ``work``."""
+        """Whether the backward search is complete, and cost less than a quarter of ``work``."""
         return self._beyond == FAR and work > 4 * self._spent
 
 

@@ -1,8 +1,8 @@
-"""The best value of the paths to each node, where no path gains by a detour.
+"""Finds the best path value for each node, for measures that a detour can never improve.
 
-That holds for the least sum of terms that are not negative, for the widest bottleneck, and for the
-greatest product of probabilities. Cutting a cycle out of a walk then makes it no worse, so the best
-walk is a path, and the graph may have any cycles. Only the way back to the source needs care.
+Examples are the least sum of non-negative terms, the widest bottleneck, and the greatest product of
+probabilities. Cutting a cycle out of a walk then makes it no worse, so the best walk is a path, and
+the graph may have any cycles. Only paths that return to their source need special handling.
 
 Lengths come from a breadth-first search, and unbounded sums from the search for cheapest paths. Any
 other value takes a round of relaxation for each step (Bellman 1958).
@@ -39,7 +39,10 @@ _RETURNS_MAX = 256
 
 
 def detours_never_pay(fold: Fold, wanted: str) -> bool:
-    """Whether one more step never improves the value, if its ``min`` or ``max`` is wanted."""
+    """Whether extending a path can never improve its value under ``fold``.
+
+    ``wanted`` says whether the best value is the ``min`` or the ``max``.
+    """
     if wanted not in ("max", "min") or fold.operator == wanted:
         return False
     terms = fold.terms.astype(np.float64)
@@ -156,7 +159,7 @@ def _best(
 def _relaxed(
     search: _ExtremeWalkSearch, fold: Fold, wanted: str, budget: SearchBudget
 ) -> tuple[Numbers, BoolArray]:
-    """The best value of each position, and whether it has one."""
+    """Run Bellman-Ford. Return each node's best value, and a mask of the nodes that have one."""
     subgraph, heads, values, terms = search.subgraph, search.seeds, fold.first, fold.terms
     if values.dtype != terms.dtype:
         values, terms = values.astype(object), terms.astype(object)

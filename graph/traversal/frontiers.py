@@ -38,7 +38,8 @@ NO_PAIRS: IntArray = np.zeros(0, dtype=np.int64)
 # Recently visited (search, node) pairs stay in a separate array, up to this number. Otherwise a
 # search along a chain would copy its whole visited set at every step.
 _RECENT_PAIRS_MAX = 4_096
-# The cost, in relationships, of keeping one search waiting while the shared side takes a step.
+# In ``distances_between``, many searches may share the frontier at one end. Advancing that frontier
+# has this extra cost, in relationships, for each search that waits for it.
 _WAITING_COST = 1 / 8
 # The fixed cost of one level, in units of the work for one (search, node) pair.
 _LEVEL_PAIRS = 512
@@ -76,7 +77,7 @@ class Origins:
         return Origins(self.rows[places], self.nodes[places], self.used[places])
 
     def longer(self, places: IntArray, relationships: IntArray, nodes: IntArray) -> Origins:
-        """The trails at ``places``, each with one more step."""
+        """Extend each trail ``places[i]`` by ``relationships[i]``, which leads to ``nodes[i]``."""
         used = np.concatenate((self.used[places], relationships[:, None]), axis=1)
         return Origins(self.rows[places], nodes, used)
 
@@ -107,7 +108,7 @@ class Stepper:
         return self._first if self.alike else self._network_of(row)
 
     def network_after(self, origins: Origins, search: int) -> StoredNetwork:
-        """The network of one search, without the relationships of the trail before it."""
+        """Return one search's network, without the relationships that its origin trail has used."""
         return self.network(origins.rows.item(search)).without(origins.used[search])
 
     def follow(
@@ -200,7 +201,7 @@ class Frontiers:
             self._older, self._recent = _merged(self._older, self._recent), NO_PAIRS
 
     def seen(self, pairs: IntArray) -> BoolArray:
-        """Which of ``pairs`` are remembered."""
+        """Return a mask of the (search, node) ``pairs`` that are marked as visited."""
         found = among(pairs, self._recent)
         return found | among(pairs, self._older) if len(self._older) else found
 
@@ -229,10 +230,10 @@ class Frontiers:
         return 1 + int(np.count_nonzero(self.searches[1:] != self.searches[:-1]))
 
     def spread(self, depth_max: int | None, *, lazy: bool) -> Iterator[Edges]:
-        """Search forwards from the present level, which has the depth 0.
+        """Search forwards from the current frontier, which counts as depth 0.
 
-        Yields searches, nodes and depths. The nodes of one search come once, by depth and id.
-        ``lazy``: the caller may not need all of them.
+        Yields arrays of (searches, nodes, depths). Each search reports a node once, in the order of
+        depth and then id. Set ``lazy`` if the caller may stop early.
         """
         searches, starts = self.searches, self.nodes
         depth, batch, is_batch = -1, BatchCost(), len(self._origins.rows) > 1
@@ -295,8 +296,9 @@ def distances_between(
         some = Origins.at(origins.rows[: len(nodes)], nodes)
         sides[common] = Frontiers(stepper, some, nodes if common else None)
     shared, own = sides[common], sides[1 - common]
-    # The shared side has few relationships, but each of its steps keeps all searches waiting. That
-    # waiting is added to its cost, so that the other side gets turns and finds its dead ends.
+    # The cheaper side advances next. The shared side has few relationships, but all searches wait
+    # for each of its steps, so that waiting is added to its cost. This gives the other side turns,
+    # in which searches at a dead end can finish.
     waiting, waited = (len(found) - len(shared.nodes)) * _WAITING_COST, [0.0, 0.0]
     start_count = len(sides[0].nodes)
     for side in sides:
@@ -324,7 +326,10 @@ def distances_between(
 def _distances_alone(
     stepper: Stepper, origins: Origins, targets: IntArray, limits: IntArray, found: IntArray
 ) -> IntArray:
-    """Complete ``found`` where the limit is positive, with one search for each distinct end."""
+    """Fill in the distances ``found`` without batching, for the rows with a positive limit.
+
+    Rows that have the same node at one end share a search where possible.
+    """
     searches = keys = (limits > 0).nonzero()[0]
     near, far = origins.nodes, targets
     if len(searches) > 1 and stepper.alike and not origins.length:

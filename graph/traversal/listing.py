@@ -32,7 +32,8 @@ __all__ = ["NarrowTrails", "StepAllowance", "TooManyStepsError", "simple_paths_b
 _TRAILS_MAX = 96
 _LOOKBACK_MAX = 512
 _TRAIL_BYTES, _EARLIER_STEP_BYTES = 200, 80
-# Listing this many steps of simple paths costs about as much as preparing to prune them.
+# Simple paths are first enumerated without pruning, for up to this number of steps. That costs
+# about as much as computing the distances that pruning needs.
 _UNPRUNED_STEPS_MAX = 256
 
 
@@ -112,9 +113,9 @@ class NarrowTrails:
         return nodes, lengths if sizes.count(1) == len(sizes) else lengths.repeat(sizes)
 
     def _chain(self, subgraph: Subgraph, position: int, steps_max: int) -> IntArray:
-        """Extend the only trail while its end has exactly one edge; return the nodes added.
+        """Follow a chain: extend the single trail for as long as its end node has one edge.
 
-        Does nothing if one of those relationships has been met before.
+        Returns the added nodes. Adds nothing if a relationship of the chain was already used.
         """
         offsets, targets, entries = subgraph.offsets.data, subgraph.targets.data, []
         for _ in range(steps_max):
@@ -238,7 +239,10 @@ def _simple_paths(
     target: int,
     depth_max: Callable[[int], int],
 ) -> Iterator[PathRef]:
-    """The simple paths that pass each inner node after at most ``depth_max(node)`` steps."""
+    """Yield the simple paths from ``source`` to ``target``, depth first.
+
+    A path is pruned if it takes more than ``depth_max(node)`` steps to an intermediate node.
+    """
 
     def steps_from(node: int) -> Iterator[tuple[int, int]]:
         relationships, neighbours = incident(node)

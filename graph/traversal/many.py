@@ -56,7 +56,10 @@ class _SearchSide(Frontiers):
         self.remember()
 
     def serve(self, rows: IntArray) -> int:
-        """Keep only the searches of ``rows``; return the relationship count of the next step."""
+        """Drop the searches that ``rows`` do not need.
+
+        Returns the number of relationships that the next step of the remaining searches will read.
+        """
         wanted = np.zeros(len(self._origins.rows), dtype=np.bool_)
         wanted[self.of_row[rows]] = True
         self.keep(wanted)
@@ -89,7 +92,10 @@ class _SearchSide(Frontiers):
         return self.of_row[rows] * self._stepper.width + nodes
 
     def reached(self, pairs: IntArray, rows: IntArray) -> Iterator[tuple[IntArray, IntArray]]:
-        """Yield batches of (row, node) for the nodes of each row's search in sorted ``pairs``."""
+        """Yield batches of (rows, nodes): for each of ``rows``, the nodes of its search.
+
+        The nodes are taken from ``pairs``, a sorted array of encoded (search, node) pairs.
+        """
         width = self._stepper.width
         bounds = pairs.searchsorted(np.arange(len(self._origins.rows) + 1) * width)
         starts, counts = bounds[self.of_row[rows]], np.diff(bounds)[self.of_row[rows]]
@@ -132,7 +138,7 @@ class _SearchSide(Frontiers):
         last = self.pairs_of(rows, walks.nodes[:, -1])
         starts = pairs.searchsorted(last)
         counts = pairs.searchsorted(last, "right") - starts
-        # The walks of all levels are held at one time, so long ones go in smaller pieces.
+        # One batch of walks per level is in memory at once, so longer walks need smaller batches.
         length = len(self.levels) + walks.nodes.shape[1]
         for piece in pieces(counts, min(_WALKS_MAX, _ENTRIES_MAX // length**2)):
             budget.check()

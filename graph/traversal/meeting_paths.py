@@ -61,7 +61,10 @@ class MeetingPaths:
         self.lengths = Fold("+", np.zeros(1, dtype=np.int64), is_step.astype(np.int64))
 
     def first_paths(self, found: list[RankedPath]) -> list[RankedPath]:
-        """The distinct first parts of some joined paths, as paths of the first path set."""
+        """Cut each joined path at its meeting node, and return the distinct first halves.
+
+        The results use the node and edge numbers of the first path set.
+        """
         own, ids = self._first.subgraph, self.paths.subgraph.relationships
         parts = [tuple(takewhile(_CROSSING.__ne__, ids[path.entries].tolist())) for path in found]
         order, paths = own.relationships.argsort(), []

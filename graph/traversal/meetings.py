@@ -36,7 +36,8 @@ def meeting_nodes(
         is_arrival = subgraph.targets == source
         found[source] &= (components[subgraph.sources()[is_arrival]] == components[source]).any()
         if found[source]:
-            # A path must go round a cycle to end at its source. It arrives at a copy of that node.
+            # A non-empty path can end at its own source only through a cycle. To test that case,
+            # redirect the source's incoming edges to a copy of it, and search again.
             copy, offsets = len(found), np.append(subgraph.offsets, subgraph.offsets[-1:])
             targets = np.where(is_arrival, copy, subgraph.targets).astype(np.int32)
             split = Subgraph(np.arange(copy + 1), offsets, targets, subgraph.relationships)

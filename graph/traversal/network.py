@@ -39,7 +39,7 @@ _IMPORT_WORK = 8_000_000
 class Network:
     """The steps that a search may take. One statement uses it, in one state of the graph."""
 
-    # A frontier is narrow, and is stepped through in plain Python, within these limits.
+    # A frontier within these limits counts as narrow, and is expanded in plain Python.
     narrow_nodes_max = 20
     narrow_entries_max = 600
     narrow_depth_min = 0
@@ -175,7 +175,10 @@ class SubgraphNetwork(Network):
         return len(self.subgraph.nodes)
 
     def scipy_work(self, work_per_element: float, *, by_weight: bool = False) -> float:
-        """The work after which a search should go to SciPy; infinite if it must not."""
+        """Return the amount of work after which a search should switch to SciPy.
+
+        The result is infinite if the subgraph is too large for one call, or memory is short.
+        """
         needed_bytes = 64 * len(self.subgraph.nodes) + 8 * len(self.subgraph.targets)
         fits = self.subgraph.fits_one_weighted_call if by_weight else self.subgraph.fits_one_call
         if not (fits or self._is_isolated) or needed_bytes > self.budget.left_bytes:

@@ -19,9 +19,10 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["NodeNumbers"]
 
-# This many cells of a table are cleared in the time of one lookup in the dictionary.
+# The number of array cells that can be zeroed in the time of one dictionary lookup.
 _CELLS_PER_LOOKUP = 1_024
-# The memory of a node in the dictionary. It is charged for this many nodes at a time.
+# ``_NODE_BYTES`` is the memory of one node in the dictionary. The budget is charged in batches,
+# whenever more than ``_UNCHARGED_NODES_MAX`` nodes have been added.
 _NODE_BYTES, _UNCHARGED_NODES_MAX = 120, 2_048
 
 
@@ -32,7 +33,7 @@ class NodeNumbers:
 
     def __init__(self, network: Network) -> None:
         self._network = network
-        # Both hold the number plus 1, so that a new table is all zeros.
+        # ``_known`` and ``_table`` map a node id to its number plus 1, so that 0 means unknown.
         self._known: dict[int, int] = {}
         self._table: Positions | None = None
         self._held: HeldMemory | None = None

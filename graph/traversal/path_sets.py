@@ -68,7 +68,7 @@ class PathSet:
         return least_hops(self.subgraph.transposed(), self.ends.nonzero()[0], self.budget)
 
     def trimmed(self) -> PathSet:
-        """The same paths, in a subgraph without the entries that lead to no end."""
+        """Return the same path set without the edges from which no end node is within reach."""
         hops = self.hops_to_ends().take(self.subgraph.targets)
         return replace(self, subgraph=self.subgraph.where(hops < (self.maximum or np.inf)))
 

@@ -1,10 +1,13 @@
 """Cheapest paths with arrays, in rounds of relaxation (Bellman 1958, Moore 1959).
 
-A *label* is a path that was the cheapest to its node when it was found. It points to the label that
-it extends. A round extends many labels at once. If every round extends all labels of the round
-before, the costs after round ``r`` are right for paths of at most ``r`` steps, which gives a limit
-on the length. Otherwise a round takes only the cheaper labels, as delta-stepping does (Meyer and
-Sanders 2003), so that fewer are extended in vain.
+A *label* is a path that was the cheapest to its node when it was found. It is unrelated to node
+labels. Each label points to the label that it extends, and a *round* extends many labels by one
+step.
+
+With a limit on the path length, each round extends all labels of the previous round. The costs
+after round ``r`` are then right for paths of at most ``r`` steps. Without a limit, a round takes
+only the cheaper labels, as delta-stepping does (Meyer and Sanders 2003), so that fewer are extended
+in vain.
 """
 
 from __future__ import annotations
@@ -70,13 +73,16 @@ class Relaxation:
         self._held, self._numbers = HeldMemory(network.budget), NodeNumbers(network)
         self._numbers.add_few([source, *([] if targets is None else targets.tolist())])
         self._targets = None if targets is None else self._numbers.find(targets)
-        # By node number: the least cost so far (NaN for none; it may be infinite), and its label.
+        # For each node number, ``_least`` has the least cost so far, and ``_best`` the path (label)
+        # with that cost. NaN marks an unreached node, because a real cost may be infinite.
         self._least: FloatArray = grown(np.zeros(1), self._numbers.count, np.nan)
         self._best: IntArray = grown(np.zeros(1, dtype=np.int64), self._numbers.count, -1)
         self._labels: IntArray = np.array([[source], [0], [-1], [-1], [0]], dtype=np.int64)
         self._costs: FloatArray = np.zeros(1)
         self._count = 1
-        self.waiting: IntArray = np.zeros(1, dtype=np.int64)  # the labels to be extended
+        # The queue of paths (labels) that have yet to be extended, as column indexes of
+        # ``_labels``.
+        self.waiting: IntArray = np.zeros(1, dtype=np.int64)
         self.rounds = 0
 
     @property
@@ -85,7 +91,7 @@ class Relaxation:
         return float(self._costs.take(self.waiting).min(initial=inf))
 
     def advance(self) -> None:
-        """Run one round. There must be ``waiting`` labels."""
+        """Extend a batch of queued paths by one step. The queue ``waiting`` must not be empty."""
         chosen, rest, first_new = self.waiting, NO_IDS, self._count
         if not self._by_length and len(chosen) > _ROUND_LABELS_MIN:
             count = max(len(chosen) // 3, _ROUND_LABELS_MIN)
@@ -146,11 +152,14 @@ class Relaxation:
         return SearchTree(budget, labels[_NODE], links, depths=labels[_DEPTH], costs=costs)
 
     def best_labels(self) -> IntArray:
-        """The cheapest label of each node reached, ascending."""
+        """Return the sorted indexes in ``labels()`` of the cheapest path to each reached node."""
         return np.sort(self._best[self._best >= 0])
 
     def tree(self) -> SearchTree:
-        """The result of a search that has ended and is not ``by_length``, by ascending node."""
+        """Return the tree of cheapest paths, with its nodes sorted.
+
+        The search must have ended, and must not be ``by_length``.
+        """
         best = self.best_labels()
         best = best[~(self._costs.take(best) > self._target_cost())]
         best = best.take(self._labels[_NODE].take(best).argsort())

@@ -112,7 +112,8 @@ class StoredNetwork(Network):
         self._known_entries = self._loads = 0
         self._reversed: StoredNetwork | None = None
         self._compact: SubgraphNetwork | None = None
-        self._layouts: tuple[Layout, Layout] | None = None  # without the rules, and with them
+        # The cache entries for the plain subgraph, and for the one with the filter and weights.
+        self._layouts: tuple[Layout, Layout] | None = None
         self._compact_at = 0.0  # the amount of work after which a subgraph is built
         self._reported_work = 0
 
@@ -243,7 +244,8 @@ class StoredNetwork(Network):
         if mask is not None:
             places, relationships, neighbours = places[mask], relationships[mask], neighbours[mask]
         weights = self.weights(nodes[places], relationships, neighbours)
-        if len(nodes) == 1 and len(places) > _AHEAD_ENTRIES:  # no objects are made for a hub
+        # For a hub, return views of the arrays instead of building and caching Python lists.
+        if len(nodes) == 1 and len(places) > _AHEAD_ENTRIES:
             return relationships.data, neighbours.data, weights.data
         ids, ends, costs = relationships.tolist(), neighbours.tolist(), weights.tolist()
         cuts = pairwise(places.searchsorted(np.arange(len(nodes) + 1)).tolist())

@@ -113,7 +113,7 @@ class Subgraph:
         return np.arange(len(positions)).repeat(counts), spans(starts, counts)
 
     def pages(self) -> Iterator[tuple[slice, Edges]]:
-        """Some entries at a time, with the ids of their sources, relationships and targets."""
+        """Yield the edges in pages: a slice, and the ids of (sources, relationships, targets)."""
         here = self.nodes.repeat(np.diff(self.offsets))
         for start in range(0, len(here), _PAGE_ENTRIES):
             page = slice(start, start + _PAGE_ENTRIES)

@@ -104,7 +104,8 @@ def _propagated(paths: PathSet, request: SummaryRequest) -> Summary:
     graph = unfolded(paths, [fold for fold, wanted in request.measures if wanted == "each"])
     flow = _Flow(graph, paths, by_source=request.by_source)
     columns = [flow.measured(fold, wanted) for fold, wanted in request.measures]
-    # A measure without nulls also tells which states have a path.
+    # A measure without nulls has a value wherever a path arrives, so its mask can serve as
+    # ``has_path``.
     complete = [at for at, (fold, _) in enumerate(request.measures) if not fold.has_nulls]
     if request.counts:
         counts, has_path = flow.counts()
@@ -146,12 +147,15 @@ class _Flow:
         return _as_counts(counts[has_path]), has_path
 
     def measured(self, fold: Fold, wanted: str) -> tuple[Numbers, BoolArray]:
-        """The value of each output, and whether it has one."""
+        """Aggregate ``fold`` for each output state. Return the values and their validity mask."""
         fold = self._oriented(fold)
         return self._in_waves(fold, wanted) or _as_arrays(self._exactly(fold, wanted))
 
     def _oriented(self, fold: Fold) -> Fold:
-        """Adapt a fold to the direction of the propagation, with values by input and output."""
+        """Return ``fold`` with ``first`` indexed by input state and ``last`` by output state.
+
+        With ``by_source``, values flow backwards, so the two arrays are swapped.
+        """
         first, last = fold.first, None if fold.last is None else fold.last.take(self._ends)
         if self._by_source:
             first, last = fold.neutral(len(self._ends)) if last is None else last, first
@@ -166,7 +170,10 @@ class _Flow:
         return propagate_in_waves(self._waves, self._inputs, self.outputs, fold, wanted, budget)
 
     def _exactly(self, fold: Fold, wanted: str) -> Values:
-        """The values by plain Python. A total beyond the range of integers is a float."""
+        """Compute each output state's value in plain Python.
+
+        A total that exceeds the range of integers is returned as a float.
+        """
         if fold.operator != "*":
             values = self._results(fold, wanted)
         elif wanted == "sum":
@@ -229,13 +236,15 @@ def _as_counts(counts: Numbers) -> IntArray:
 
 
 def steps_on_paths(paths: PathSet) -> IntArray:
-    """The entries that lie on some path. In a chain or a hierarchy, the nearest come first.
+    """Return the edges that lie on at least one of the paths.
 
-    Raises ``MustListError`` if that depends on the trails within a large component.
+    In a sparse subgraph, such as a chain or a hierarchy, they are sorted by distance from the
+    sources. Raises ``MustListError`` if the answer depends on the trails within a large strongly
+    connected component.
     """
     subgraph, budget = paths.subgraph, paths.budget
-    # If all edges lead to end nodes, each is on a trail: the shortest path to the edge can be
-    # extended by it, or has already used its relationship.
+    # Shortcut: if every edge leads to an end node, every edge lies on a trail. The shortest path to
+    # the edge's start either can be extended by the edge, or already uses its relationship.
     is_used = paths.ends.take(subgraph.targets)
     if paths.minimum > 1 or paths.unique == "nodes" or not is_used.all():
         is_used[:] = False

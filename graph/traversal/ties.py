@@ -49,7 +49,10 @@ class ShortestSteps:
         self._nodes, self._relationships, self._before = there[order], ids[order], here[order]
 
     def back(self, walks: Walks, depth: int) -> Iterator[Walks]:
-        """Extend walks that end at nodes of one ``depth`` to the start, in all shortest ways."""
+        """Extend walks back to the start of the search, along every shortest path.
+
+        All ``walks`` must end at nodes that are ``depth`` steps from the start.
+        """
         rows_max = block_rows(self._budget, depth + walks.relationships.shape[1])
         held, stack = HeldMemory(self._budget), [(depth, walks)]
         held.add(walks.nbytes)
@@ -95,7 +98,7 @@ def all_between(
 def _all_from_source(
     network: Network, source: int, target: int, minimum: int, maximum: int | None
 ) -> Iterator[Walks]:
-    """The same as ``all_between``, by searches that can move to SciPy."""
+    """Like ``all_between``, but use a one-sided search from ``source``, which SciPy can run."""
     length = PairSearch(network, network.reversed(), maximum).distance(source, target)
     if length >= minimum:
         tree = breadth_first_tree(network, np.array([source]), length, with_paths=False)
@@ -145,7 +148,9 @@ class _LeastCosts:
         self._nodes, numbers = numbered(tree.nodes)
         self._width = int(tree.depths.max()) + 1
         keys = numbers * self._width + tree.depths
-        order = keys.argsort(kind="stable")  # a later label of a node is cheaper
+        # The sort is stable because, among paths with the same node and depth, the last is
+        # cheapest.
+        order = keys.argsort(kind="stable")
         self._keys, self._costs = keys[order], tree.costs[order]
 
     def of(self, nodes: IntArray, steps_max: int | None) -> FloatArray:

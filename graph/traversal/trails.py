@@ -52,9 +52,9 @@ def shortest_trails(
     limit = minimum
     distances.spend(0)
     while count > 0:
-        if (
-            limit < FAR and distances.is_deep
-        ):  # or else the enumeration would start again for each level
+        # In a deep graph, get the exact distance first. With only a lower bound, the enumeration
+        # would restart for each level.
+        if limit < FAR and distances.is_deep:
             distances.make_exact(origin)
         limit = max(limit, distances.at_least(np.array([origin])).item())
         if limit >= FAR or (maximum is not None and limit > maximum):
@@ -98,7 +98,7 @@ class _Enumeration:
             if depth == length:
                 yield from filter(len, [walks.take(walks.nodes[:, -1] == self._distances.target)])
             self._spend(step_work(network, walks.nodes[:, -1]))
-            # The distances may have become better since these trails were made.
+            # Prune again: the distance bounds may have tightened since these trails were queued.
             walks = walks.take(self._in_time(walks.nodes[:, -1], depth, length))
             for positions, relationships, nodes in network.expand(walks.nodes[:, -1]):
                 fresh = ~(walks.relationships[positions] == relationships[:, None]).any(axis=1)
@@ -120,7 +120,10 @@ class _Enumeration:
             self._behind = behind_bridges(self._network, self._origin, self._distances.target)
 
     def _in_time(self, nodes: IntArray, depth: int, length: int) -> BoolArray:
-        """Which trails of ``depth`` steps to some nodes may reach the target in ``length``."""
+        """Return a mask of the trails that may still reach the target within ``length`` steps.
+
+        The trails end at ``nodes``, and have already taken ``depth`` of those steps.
+        """
         needed = depth + self._distances.at_least(nodes)
         if self._behind is not None:
             needed[among(nodes, self._behind)] = FAR
@@ -144,7 +147,10 @@ def shortest_cycle(network: Network, origin: int, maximum: int | None) -> int:
 
 
 def _cycle_within(network: Network, tree: SearchTree, depth: int) -> int:
-    """The length of the shortest cycle that a step from a depth < ``depth`` closes, or ``FAR``."""
+    """Return the length of the shortest cycle through the tree's root, or ``FAR`` if none.
+
+    Only edges that start at a depth of less than ``depth`` may close the cycle.
+    """
     parents, relationships_at = tree.links
     branches = np.where(parents > 0, parents, np.arange(len(parents)))
     for _ in range(tree.depths.item(-1).bit_length()):

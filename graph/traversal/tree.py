@@ -49,7 +49,8 @@ class ParentLinks(NamedTuple):
     """For each node of a tree, its parent's index (-1 for a root) and the relationship from it."""
 
     parents: IntArray
-    relationships_at: Callable[[IntArray], IntArray]  # takes places that have a parent
+    # Maps the indexes of non-root nodes to the relationships from their parents.
+    relationships_at: Callable[[IntArray], IntArray]
 
 
 class SearchTree:
@@ -103,7 +104,7 @@ class SearchTree:
         return self._depths
 
     def place(self, node: int) -> IntArray:
-        """The place of a node as an array, which is empty if the node was not reached."""
+        """Return the index of ``node`` in ``nodes`` as an array; empty if it was not reached."""
         return np.flatnonzero(self.nodes == node)
 
     def in_ids(self, subgraph: Subgraph) -> SearchTree:

@@ -65,7 +65,10 @@ class StateGraph:
         return np.append(0, np.bincount(self.moves.tails, minlength=len(self.positions)).cumsum())
 
     def reached(self, budget: SearchBudget, *, backwards: bool) -> BoolArray:
-        """Which states a start leads to; or ``backwards``, which lead to an accepting state."""
+        """Return a mask of the states that are reachable from a start state.
+
+        With ``backwards``, mark the states from which an accepting state is reachable instead.
+        """
         offsets, heads = self.offsets().astype(np.int32), self.moves.heads.astype(np.int32)
         graph = Subgraph(np.arange(len(self.positions)), offsets, heads, self.moves.entries)
         if backwards:
@@ -106,7 +109,8 @@ def _without_cycles(paths: PathSet) -> StateGraph:
     is_inner = components.take(graph.moves.tails) == components.take(graph.moves.heads)
     if is_inner.any():
         graph = _with_trails(graph, paths, components, is_inner)
-    # Within a component, the states were made in the order of the lengths of their trails.
+    # A stable sort by component gives a topological order, because the states within a component
+    # were created in order of trail length.
     order = stable_order(components.take(graph.positions))
     ranks = np.empty_like(order)
     ranks[order] = np.arange(len(order))
@@ -124,7 +128,7 @@ def _without_cycles(paths: PathSet) -> StateGraph:
 def _with_trails(
     graph: StateGraph, paths: PathSet, components: IntArray, is_inner: BoolArray
 ) -> StateGraph:
-    """Replace the moves within components by a state for each way through them."""
+    """Remove cycles by adding states for the trails within each strongly connected component."""
     count, inner, outer = len(components), graph.moves.take(is_inner), graph.moves.take(~is_inner)
     sizes = np.bincount(components.take(inner.tails), minlength=count)
     surplus = sizes - np.bincount(components, minlength=count)
@@ -207,7 +211,10 @@ def _longest(graph: StateGraph, paths: PathSet) -> float:
 def _by_length(
     graph: StateGraph, paths: PathSet, maximum: int | None, apart: Sequence[Fold]
 ) -> StateGraph:
-    """Copy the states for each length, for as long as the length or a value matters."""
+    """Unroll the graph into levels, with a copy of the states for each path length.
+
+    Paths with different values for the folds ``apart`` also get separate copies.
+    """
     # Without a maximum or values to tell apart, copies are needed only up to the minimum length.
     # The original graph is appended after them.
     is_open = maximum is None and not apart
@@ -263,7 +270,10 @@ def _as_keys(fold: Fold) -> FloatArray:
 
 
 def _merged(heads: IntArray, values: list[FloatArray]) -> tuple[IntArray, IntArray]:
-    """Group moves by target state and values; return (first move by group, group by move)."""
+    """Group the moves that have the same target state and the same values.
+
+    Returns the first move of each group, and the group number of each move.
+    """
     if not len(heads):
         return NO_IDS, NO_IDS
     if any((np.abs(each) >= EXACT_FLOAT_MAX).any() for each in values):

@@ -66,16 +66,18 @@ def propagate_in_waves(
     wanted: str,
     budget: SearchBudget,
 ) -> tuple[Numbers, BoolArray] | None:
-    """The value of each output, and whether it has one. None if floats would not be exact.
+    """Aggregate ``fold`` for each output state, and return the values and their validity mask.
 
-    ``fold.first`` belongs to the states ``inputs``, and ``fold.last`` to the ``outputs``.
+    Returns None if floats would not be exact. ``fold.first`` has a value for each of the states
+    ``inputs``, and ``fold.last`` for each of the ``outputs``.
     """
     is_total, combine = wanted == "sum", UFUNCS[fold.operator]
     kind = fold.terms.dtype
     if kind.hasobject or any(each.dtype != kind for each in fold.operands):
         return None
     if fold.operator == "*":
-        # With positive factors, a maximum or a sum bounds every product, and so reveals overflow.
+        # Accept only a maximum or a sum over positive factors. That result is at least as large as
+        # each path's product, so an overflow in any product shows in it.
         if wanted not in ("max", "sum") or not all((each > 0).all() for each in fold.operands):
             return None
     elif is_total:

@@ -104,7 +104,8 @@ class _YenSearch:
                 self._push(self.costs(path)[-1], branch, path)
 
     def _push(self, cost: float, branch: _Deviation, path: _CandidatePath | None) -> None:
-        # Among equal costs the newest entry comes first, so that ties are not all searched early.
+        # Among equal costs, the newest entry comes first. A path that was just found is then
+        # yielded before other branches with the same bound are searched.
         heapq.heappush(self._queue, (cost, -next(self._numbers), branch, path))
 
     def _divide(self, branch: _Deviation, path: _CandidatePath) -> None:
@@ -124,7 +125,10 @@ class _YenSearch:
     def _first_step(
         self, branch: _Deviation, visited: npt.NDArray[np.bool_], tree: _ShortestPathTree
     ) -> tuple[float, int]:
-        """The least cost from where a branch begins to the target, and the step that has it."""
+        """Choose the best allowed edge at the node where ``branch`` deviates from its path.
+
+        Returns the cost from that node to the target through this edge, and the edge.
+        """
         node = branch.path.nodes[branch.length]
         low, high = self._subgraph.offsets[node : node + 2].tolist()
         if low == high:

@@ -101,7 +101,9 @@ def _decoded(data: bytes, config: dict[str, Any] | None) -> str:
     try:
         return data.decode(str((config or {}).get("charset", "UTF-8")))
     except (LookupError, ValueError):
-        return data.decode()  # 0.6.0 read UTF-8 whatever the charset, so that must keep working
+        # Fall back to UTF-8. Release 0.6.0 ignored the charset, and calls that worked there must
+        # keep working.
+        return data.decode()
 
 
 def _encoded(text: str, config: dict[str, Any] | None) -> bytes:

@@ -71,7 +71,7 @@ def _type(context: Context, relationship: RelationshipRef) -> Any:
 
 @dataclass(slots=True)
 class _JsonWriter:
-    """Makes values that JSON can hold, and counts what it has written as APOC does."""
+    """Converts values to JSON types, and counts entities and properties as APOC does."""
 
     context: Context
     node_properties: bool

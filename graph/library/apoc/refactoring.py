@@ -421,7 +421,10 @@ def _joint(
     source: int,
     target: int,
 ) -> _RelationshipCopy:
-    """The relationship, without an id yet, that replaces the two around a removed node."""
+    """Build the relationship that bypasses a removed node. It has no id yet.
+
+    It replaces ``before`` and ``after``, the relationships on either side of that node.
+    """
     if strategy == "merge":
         held = {**before.properties, **options.merged(before.properties, after.properties, True)}
         return _RelationshipCopy(-1, f"{before.type}_{after.type}", source, target, held)

@@ -155,7 +155,8 @@ def formatted(text: str, values: list[Any]) -> str:
 _FORMATS: Final = re.compile(r"%[\d.]*[a-z]")
 
 
-# Not marked with `asserts`, which would make it fail for rows that the rest of a MATCH excludes.
+# This function is deliberately declared without `asserts`. With that flag, it would also fail for
+# rows that the rest of a MATCH excludes.
 @FUNCTIONS.function(
     "mgps.validate_predicate(predicate :: BOOLEAN, message :: STRING, params :: LIST<ANY>) :: "
     "BOOLEAN",

@@ -92,7 +92,7 @@ def _older_names(config: dict[str, Any]) -> dict[str, Any]:
 
 
 def _refused(text: str, kind: str = VECTOR) -> GraphError:
-    """The error for a wrong option, whose code Neo4j chooses by the kind of index."""
+    """Build the error for an invalid option. As in Neo4j, its code depends on the index kind."""
     return CypherArgumentError(text) if kind == FULLTEXT else GraphError(text, code=_ARGUMENTS)
 
 

@@ -226,7 +226,7 @@ def stored_types(wanted: ValueType, *, with_vectors: bool = False) -> str:
         if one.element is None:
             names.append(str(one) if with_vectors else one.name)
         else:
-            # A stored list holds no nulls, whether NOT NULL stands there or not.
+            # A stored list holds no nulls, so LIST<T> is normalised to LIST<T NOT NULL>.
             members = [str(member).removesuffix(" NOT NULL") for member in one.element.alternatives]
             names.append(f"LIST<{' | '.join(members)} NOT NULL>")
     return joined_types(names, with_vectors=with_vectors)

@@ -40,9 +40,9 @@ def _text(*names: str) -> tuple[tuple[str, str], ...]:
 
 
 def _info(name: str = "") -> Any:
-    """Make the function for ``dbms.info``, or without a name for ``db.info``.
+    """Build the implementation of ``dbms.info``, or of ``db.info`` if ``name`` is empty.
 
-    The time of creation is null.
+    Both procedures return null as the time of creation.
     """
 
     def compute(call: Call, arguments: Row) -> Iterable[Chunk]:

@@ -39,7 +39,8 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         self.base = base
         self.size_bytes = 0
         self._batches: tuple[_BufferedBatch, ...] = ()
-        self._included: dict[int, int] = {}  # by group: how many batches ``base`` has already
+        # For each group, the number of buffered batches that are already merged into ``base``.
+        self._included: dict[int, int] = {}
 
     def fork(self) -> BufferedGroups:
         twin = BufferedGroups(self.base.copy())
@@ -90,7 +91,8 @@ class BufferedGroups(MutableMapping[int, AdjacencyGroup]):
         group = group.copy(None)
         group.append(b"".join(pieces), None)
         if maker is not None:
-            maker.groups.pop(number, None)  # otherwise every version's runs would stay in memory
+            # Evict the older cached version of the group, so that its runs can be freed.
+            maker.groups.pop(number, None)
         return self._batches[-1].groups.setdefault(number, group)
 
     def __setitem__(self, number: int, group: AdjacencyGroup) -> None:

@@ -84,7 +84,7 @@ class FlatAdjacency:
         return self._neighbours.take(index).astype(np.int64, copy=False)
 
     def expand(self, ids: IntArray, without: IntArray | None = None) -> Edges:
-        """The entries of the nodes ``ids``, except those of the rows ``without``."""
+        """Return the edges of the nodes ``ids``. ``without`` has indexes into ``ids`` to skip."""
         starts, counts = self.of(ids)
         if without is not None:
             counts[without] = 0

@@ -86,7 +86,10 @@ class Stretches:
             self._marked[rows] = group.marked_nodes().take(local)
 
     def _joined(self) -> tuple[IntArray, IntArray, IntArray, IntArray]:
-        """The row, start and length of each stretch, and the first stretch of each run."""
+        """Concatenate the entry ranges (stretches) that were found in all runs.
+
+        Returns each range's input row, start and length, and the index of each run's first range.
+        """
         runs, rows, starts, stops = zip(*self._found, strict=True)
         low, high = np.concatenate(starts, dtype=np.int64), np.concatenate(stops, dtype=np.int64)
         lengths = np.array([*map(len, rows)])

@@ -56,8 +56,8 @@ Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids,
 # large graph.
 _FEW_ENTRIES = 6
 _BULK_ENTRIES = 512
-# Such a batch is buffered if it touches at least ``_BUFFERED_GROUPS_MIN`` groups, and averages
-# fewer than ``_BUFFERED_ENTRIES_MAX`` entries per group.
+# A bulk batch goes to the write buffer if it touches at least ``_BUFFERED_GROUPS_MIN`` groups, and
+# averages fewer than ``_BUFFERED_ENTRIES_MAX`` entries per group.
 _BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
 # Above this number of a node's entries in a run, reads return views: the caller may stop early.
 LISTED_MAX = 256
@@ -408,7 +408,7 @@ class Adjacency:
     def entry_counts(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:
-        """The ``entry_count`` of each of the nodes ``ids``, or another bound that is as close."""
+        """Return an upper bound of each node's degree, at least as tight as ``entry_count``."""
         lists, outdated = self._copied(types, ids)
         if lists is not None and outdated is None:
             return lists.of(ids)[1]

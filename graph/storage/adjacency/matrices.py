@@ -77,7 +77,7 @@ class MatrixCopy:
     __slots__ = ("__weakref__", "_making", "_older", "debt", "matrix")
 
     def __init__(self, older: tuple[MatrixCopy, tuple[Change, ...]] | None = None) -> None:
-        """``older`` has the copy of an earlier state, and the changes since."""
+        """``older`` has the cache entry of an earlier graph state, and the changes since then."""
         self.matrix: AdjacencyMatrix | None = None
         self.debt = 0
         self._older = older

@@ -45,7 +45,7 @@ def patched(
     is_new = (places == highs) | (columns.take(places, mode="clip") != wanted)
     totals = added + np.where(is_new, 0, 1 if counts is None else counts.take(places, mode="clip"))
     is_gone = totals == 0
-    # The places of the new entries, once those that are gone have been removed.
+    # Compute where to insert the new entries, after the entries with a count of 0 are removed.
     inserted = places[is_new] - places[is_gone].searchsorted(places[is_new])
     if counts is not None or (totals > 1).any():
         counts = np.ones(len(columns)) if counts is None else counts.copy()

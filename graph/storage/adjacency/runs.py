@@ -273,7 +273,7 @@ class AdjacencyRun:
 
     @property
     def is_read(self) -> bool:
-        """Whether the entries can be had without reading a block for the first time."""
+        """Whether the entries are already in memory or loaded from their block."""
         return self._unsorted is not None or self._arrays is not None
 
     @property

@@ -41,7 +41,8 @@ __all__ = [
     "put_readable",
 ]
 
-# 192 bits of SHA-256: nobody can make two blocks with one name, and names keep arrays aligned.
+# A block's name is the first 192 bits of its SHA-256. That is enough to rule out collisions, and a
+# multiple of 8 bytes keeps arrays aligned.
 NAME_BYTES = 24
 
 _COUNTS = struct.Struct("<II")
@@ -56,7 +57,10 @@ class Sink(Protocol):
     """The destination to which the blocks of a root are written."""
 
     def keep(self, name: bytes) -> bool:
-        """Count a block as used by the root. Returns False if it must be ``put``."""
+        """Mark a block as used by the root that is being written.
+
+        Returns False if the sink lacks the block, in which case the caller must ``put`` it.
+        """
 
     def put(self, name: bytes, data: bytes) -> None:
         """Store a block, which is used by the root."""
@@ -126,10 +130,11 @@ def _found(source: BlockSource, name: bytes) -> Extent:
 
 
 class Block:
-    """A block that a piece of a root was written to or opened from.
+    """A reference to a stored block, which holds a piece of a root.
 
-    ``extent`` is None from the time that it is written until ``locate`` has found it. ``parsed`` is
-    for the readers of the block to share their views of it, and is cleared when the block moves.
+    ``extent`` is the block's location. For a newly written block, it is None until ``locate`` finds
+    the block. ``parsed`` caches the readers' views of the bytes, and is cleared when the block
+    moves.
     """
 
     __slots__ = ("__weakref__", "extent", "name", "parsed")

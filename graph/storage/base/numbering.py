@@ -16,7 +16,7 @@ __all__ = ["Numbering"]
 
 # A direct lookup array may have ``_CELLS_PER_ID`` cells per id, plus ``_SPARE_CELLS``.
 _CELLS_PER_ID, _SPARE_CELLS = 8, 16_384
-# A hash table has between this many buckets for each id and twice as many.
+# The minimum number of hash buckets per id. Rounding up to a power of two may double it.
 _BUCKETS_PER_ID = 4
 # Spreads the high bits of an id over the buckets. Consecutive ids stay in consecutive buckets.
 _MULTIPLIER = 0x9E3779B1
@@ -30,9 +30,8 @@ class Numbering:
     def __init__(self, ids: IntArray) -> None:
         self._ids = ids
         self._origin = ids.item(0) - 1 if len(ids) else 0
-        length = (
-            ids.item(-1) - self._origin + 2 if len(ids) else 1
-        )  # with an empty cell at each end
+        # A direct lookup table covers the range of the ids, plus an empty cell at each end.
+        length = ids.item(-1) - self._origin + 2 if len(ids) else 1
         self._hash_bits = 0
         if length > _CELLS_PER_ID * len(ids) + _SPARE_CELLS:
             self._hash_bits = (_BUCKETS_PER_ID * len(ids)).bit_length()

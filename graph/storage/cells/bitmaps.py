@@ -170,7 +170,9 @@ def _scan_slots(
         if not count:
             continue
         if total + count > limit and 4 * total > 3 * limit >= 3 * CHUNK_IDS:
-            return _joined(found), first  # end the page early, so that no chunk is read twice
+            # The page is over three quarters full. End it before this chunk, which would otherwise
+            # be split between two pages and read twice.
+            return _joined(found), first
         if count < CHUNK_IDS - low:
             found.append(np.flatnonzero(bits) + first)
         elif found and type(found[-1]) is range and found[-1].stop == first:

@@ -15,7 +15,8 @@ CHUNK_BITS = 12
 CHUNK_IDS = 1 << CHUNK_BITS
 CHUNK_MASK = CHUNK_IDS - 1
 
-# The number of missing chunks that a range may have beyond what ``sparseness_max`` allows.
+# Missing chunks also get rows as long as the table then has at most
+# ``sparseness_max * len(numbers) + _SPARE_CHUNKS`` rows.
 _SPARE_CHUNKS = 64
 
 

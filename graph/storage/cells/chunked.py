@@ -94,7 +94,8 @@ PATCH_CELLS_MAX = 32
 _SCATTERED_MAX = 2_048
 # The number of single reads that take as long as one gather from a chunk.
 _READS_PER_PIECE = 8
-# A page table must copy the chunks that are in the heap. This is the cost of one copy, in gathers.
+# Building a page table copies each chunk that is in memory rather than in a block. Copying one
+# chunk costs as much as this number of gathers from a chunk.
 _PIECES_PER_COPY = 16
 
 Arrays = tuple[npt.NDArray[Any], ...]
@@ -226,7 +227,8 @@ def worth_reading(unread: int, total: int) -> bool:
 _FIRST_ROW = slice(0, 1)
 # Below this number of ids, gathering is faster than checking whether they lie close together.
 _NEAR_MIN = 64
-# The number of cells that can be copied in the time of one page table lookup (column, bitmap).
+# The number of cells that can be copied in the time of one page table lookup. The first value is
+# for columns, and the second for bitmaps.
 _SPAN_PER_ID, _BITMAP_SPAN_PER_ID = 8, 32
 _ALL_FIELDS = slice(None)
 
@@ -662,7 +664,10 @@ class Chunked:
         return tuple([array[start : start + len(ids)] for array in flat.arrays[fields]])
 
     def _gather_near(self, ids: IntArray, fields: slice) -> Arrays | None:
-        """Read ids that lie close together, as those of a scan do, from a copy of their span."""
+        """Gather ids that lie close together, as in a scan, by copying their whole id range.
+
+        Returns None if the ids are too far apart.
+        """
         span_max = len(ids) * (_SPAN_PER_ID if len(self.layout) > 1 else _BITMAP_SPAN_PER_ID)
         if abs(ids.item(-1) - ids.item(0)) > span_max:
             return None
@@ -793,7 +798,8 @@ class Chunked:
         self.chunks.update(chunks)
         if flat is None:
             return
-        self._debt = _FLAT_SPARE_CHUNKS + len(self.chunks)  # the next gather makes a page table
+        # Set the debt high enough that the next gather builds a page table.
+        self._debt = _FLAT_SPARE_CHUNKS + len(self.chunks)
         if flat.pages is None:
             self.leave_flat()
 

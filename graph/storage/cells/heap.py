@@ -44,8 +44,8 @@ _LARGE_BYTES = 8 * 1024
 _PACKED_AT_ONCE = 65_536
 # The interpreter lock is given up between slices of this many objects when a heap grows.
 _COPY_SLICE = 65_536
-# ``adopt`` must reinsert the values added since the blocks were written. It accepts this many
-# (about 50 ms for strings), or a quarter of the number of values that it frees if that is more.
+# ``adopt`` must reinsert the values added since the blocks were written. It gives up if their count
+# exceeds both this limit (about 50 ms for strings) and a quarter of the values it would free.
 _ENTERED_ANEW_MAX = 100_000
 
 ObjectArray = npt.NDArray[Any]

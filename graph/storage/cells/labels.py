@@ -163,7 +163,9 @@ class SparseMembers:
         following = None
         if self._bitmap.count:
             dense, following = self._bitmap.scan(start, limit)
-            if following is not None:  # the bitmap's scan may have stopped short of ``limit``
+            # The bitmap has more members from ``following`` on, so the sparse ids must stop there
+            # too.
+            if following is not None:
                 ids = ids[: ids.searchsorted(following)]
             ids = np.sort(np.concatenate([ids, dense]), kind="stable")
         return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else following

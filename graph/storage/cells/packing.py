@@ -131,7 +131,8 @@ class Packing:
         self.packs = {pack.first: pack for pack in self._ordered}
         # The block names of the packs that were stored when this packing was made.
         self.block_names = {pack.first: pack.block.name for pack in self._ordered if pack.block}
-        # The start and stop of each range. A packed id has an odd number of bounds at or below it.
+        # The start and stop of each pack's id range, in one sorted list. An id lies in a pack's
+        # range if bisecting this list gives an odd index.
         self._bounds = [
             number << CHUNK_BITS for pack in self._ordered for number in (pack.first, pack.last + 1)
         ]

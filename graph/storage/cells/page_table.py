@@ -30,7 +30,8 @@ Layers = tuple[Mapping[int, tuple[int, ...]], Sequence[Array]]  # edits by offse
 # For each field: an array, and a map from chunk number to the chunk's start in that array.
 _Window = list[tuple[Array, dict[int, int]]]
 
-# The minimum number of slots per edit in the filter of edited ids.
+# A table indexed by the low bits of an id quickly rules out ids that were not edited. It has at
+# least this number of slots per edited id.
 _FILTER_PLACES = 32
 # Above this number, in-memory chunks are copied into one window if memory allows.
 _LOOSE_CHUNKS_MAX = 4

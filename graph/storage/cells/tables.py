@@ -43,15 +43,16 @@ from rayft.graph.values.vector import IntArray, Vector
 __all__ = ["DENSE_CELLS_MIN", "MANY_NAMES", "CellTable", "by_name", "by_row", "texts_of"]
 
 DENSE_CELLS_MIN = CHUNK_IDS // 8
-# While a table has fewer dense chunks than ``_FREE_CHUNKS``, the first ``_FREE_NAMES`` names of a
-# chunk start dense. That takes up to 2.4 MB, and a small graph of the usual kind has nothing but
-# arrays.
+# While a table has fewer than ``_FREE_CHUNKS`` dense chunks, the first ``_FREE_NAMES`` keys or
+# labels in each chunk are stored densely, however rare they are. That takes up to 2.4 MB, and a
+# typical small graph then needs no sparse storage.
 _FREE_CHUNKS = 64
 _FREE_NAMES = 32
 # The allowance of ``_FREE_CHUNKS`` ends once the catalog has more keys, or labels, than this.
 MANY_NAMES = 256
-# A name that is frequent in the whole graph starts dense in a chunk with fewer dense names than
-# this. In other chunks it must also be frequent in the previous chunk.
+# A key or label that is frequent in the whole graph is stored densely from its first cell in a
+# chunk. If the chunk already has this many dense names, the key or label must also be frequent in
+# the previous chunk.
 _EXPECTED_NAMES = 16
 # An array is *thin*, and may be made sparse again, if it averages fewer cells per chunk than this.
 _THIN_CELLS = DENSE_CELLS_MIN // 4
@@ -119,7 +120,10 @@ class CellTable(Generic[Dense]):
         return dense
 
     def _dense_groups(self, ids: IntArray) -> list[tuple[Sequence[int], IntArray]]:
-        """Divide the rows of ``ids`` into groups, each with the arrays that may have its cells."""
+        """Group the rows of ``ids`` by the dense arrays in which they may have cells.
+
+        Returns a pair for each group: the name numbers of those arrays, and the rows.
+        """
         every = np.arange(len(ids))
         if len(self.arrays) <= _EXPECTED_NAMES or not len(ids):
             return [(sorted(self.arrays), every)]
@@ -349,7 +353,10 @@ class CellTable(Generic[Dense]):
             self._clear_array(name, some)
 
     def relocate(self, relocation: Relocation) -> None:
-        """Move cells to their new slots. A name is dense in a new chunk if it was in an old one."""
+        """Move cells to their new slots.
+
+        A key or label is stored densely in each new chunk that receives any of its dense cells.
+        """
         dense: dict[int, list[int]] = {}
         for name in sorted(self.arrays):
             if before := relocation.within(self.arrays[name].order()):

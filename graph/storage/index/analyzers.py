@@ -104,7 +104,8 @@ _FOLDINGS: Final = {
     "irish": case_folding.lower_irish,
     "turkish": case_folding.lower_turkish,
 }
-# The stems of German have no umlauts, so patterns must have none either.
+# The German stemmer removes umlauts from indexed terms. So they must also be removed from query
+# terms that are not stemmed, such as wildcards.
 _NORMALISERS: Final = {**_FOLDINGS, "german": case_folding.lower_german}
 
 

@@ -37,7 +37,8 @@ __all__ = [
 Floats = npt.NDArray[np.float32]
 Codes = npt.NDArray[np.uint64]
 
-# A code has two bits per dimension, clamped to these limits, but at least one per dimension.
+# A code normally has two bits per dimension, clamped to the range from ``_BITS_MIN`` to
+# ``_DOUBLED_BITS_MAX``. A vector with more dimensions than that gets one bit per dimension.
 _BITS_MIN: Final = 256
 _DOUBLED_BITS_MAX: Final = 768
 # A single round of rotation would not randomize sparse vectors well enough.

@@ -29,7 +29,8 @@ __all__ = ["Centroids", "ReadVectors", "estimate_population", "train_centroids"]
 # vectors.
 ReadVectors = Callable[[IntArray], tuple[IntArray, Floats]]
 
-# These limit the size of the page, and the time for which training holds up a write.
+# The limits on the number of inverted lists, and on the floats in all their centroids. They bound
+# the size of the centroid page, and the time for which training holds up a write.
 _LISTS_MAX: Final = 1_024
 _NUMBERS_MAX: Final = 2**20
 _SAMPLES_PER_LIST: Final = 64

@@ -29,8 +29,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Probes", "probes_of", "probes_of_numbers"]
 
-# The maximum number of entries per probe to convert to integers. Beyond that, searching the bytes
-# is faster.
+# A lookup of numeric keys converts the index entries in their range to integers, and searches
+# those. With more entries per key than this, searching the raw bytes is faster.
 _ENTRIES_A_PROBE_MAX = 128
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
@@ -94,11 +94,11 @@ class Probes(NamedTuple):
 
 
 def _counts(keys: ByteArray, bounds: Sequence[bytes]) -> list[int]:
-    """For each of some bounds, how many of the ascending ``keys`` are not above it."""
+    """For each bound, count the sorted ``keys`` that are less than or equal to it."""
     if len(bounds) < 2:
         return [bisect_right(keys, bound) for bound in bounds]
-    # Truncating the bounds to the keys' width is safe. That width includes room for an id, so a key
-    # differs from any entry within it.
+    # The bounds are index entries, and truncating them to the width of ``keys`` is safe. The keys
+    # are padded with room for an id, so each comparison is decided within that width.
     return list(keys.searchsorted(np.array(bounds, keys.dtype), "right").tolist())
 
 

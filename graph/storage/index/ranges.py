@@ -32,7 +32,7 @@ from rayft.graph.values.vector import Vector
 
 __all__ = ["PathIndex", "RangeIndex", "RangeShape", "complete", "complete_keys"]
 
-# ``<`` holds between no two values of these types, and ``<=`` only between equal ones.
+# These types have no order in comparisons: ``<`` is never true, and ``<=`` only for equal values.
 _ONLY_EQUAL = (semantics.POINT, semantics.DURATION, semantics.IDENTIFIER)
 # The bounds of an empty range. They are inverted, so they do not widen a union of ranges.
 _NOTHING = END, b""

@@ -168,7 +168,10 @@ class Liveness:
             stop = base
 
     def part(self, start: int, stop: int) -> Liveness:
-        """Return the marks from the page boundary ``start`` through the page with ``stop``."""
+        """Slice the liveness marks from ``start`` to ``stop``, keeping whole pages.
+
+        ``start`` must be at a page boundary.
+        """
         first, last = start >> _PAGE_BITS, (stop >> _PAGE_BITS) + 1
         return Liveness(self.pages[first:last], self.occupied[first:last], stop - start)
 
@@ -383,10 +386,10 @@ def _find_aligned(block: bytes, begin: bytes, width: int) -> int:
 
 
 def places_of(entries: ByteArray, probes: ByteArray) -> IntArray:
-    """How many of ``entries`` are less than each probe.
+    """For each probe, count the ``entries`` that are less than it.
 
-    NumPy would copy both arrays to the greater width. Either may be cut to the width of the other
-    instead, because two entries differ before the shorter one ends.
+    If the arrays differ in width, NumPy would copy both to the greater width. This function
+    truncates the wider one instead. That is safe because no entry is a prefix of another.
     """
     if width_class(entries.dtype.itemsize) > width_class(probes.dtype.itemsize):
         entries = entries.astype(probes.dtype)

@@ -58,9 +58,8 @@ _PENDING_BYTES_MAX: Final = 32 * 1024
 _SEGMENT_BYTES_MAX = 4 * 2**20
 # A segment below this size is merged with any later one.
 _SEGMENT_BYTES_MIN = 4_096
-# Up to this many of the newest segments are left unmerged, as long as they total less than
-# ``_SEGMENT_BYTES_MIN`` without the oldest of them. Even a tiny merge costs more than a small
-# search.
+# Merging the newest segments is postponed while there are at most this many, and all but the oldest
+# of them total less than ``_SEGMENT_BYTES_MIN``. Even a tiny merge costs more than a small search.
 _UNMERGED_MAX: Final = 6
 # A merge up to this size takes a millisecond or two.
 _BRIEF_MERGE_BYTES_MAX: Final = 64 * 1024
@@ -147,7 +146,8 @@ class SearchIndex(Index):
     # The version of the term encoding. Stored segments are usable only if their version matches.
     terms_version: ClassVar[bytes] = b"1"
     batch_rows: ClassVar[int] = 1_024  # the number of entities per call of ``enter``
-    has_keys: ClassVar[bool] = True  # whether a write can measure its entries by ``key_bytes``
+    # Whether entities have keys, from which a write can estimate its size with ``key_bytes``.
+    has_keys: ClassVar[bool] = True
 
     def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
         """Add the entries of some ascending ids to ``filling``, and return their number."""
@@ -168,7 +168,10 @@ class SearchIndex(Index):
     def rewritten(
         self, root: Contents, parts: Sequence[LiveSegment], others: Sequence[LiveSegment]
     ) -> Parts:
-        """Rewrite parts without their dead documents. They may share pages with ``others``."""
+        """Rewrite ``parts`` without their dead documents.
+
+        The new parts may share pages with ``others``, the remaining parts of the index.
+        """
         return (_merged_part(parts),)
 
     def key_bytes(self, keys: Iterable[Any]) -> int:
@@ -373,7 +376,8 @@ def _balanced(
 ) -> Parts:
     """Merge adjacent segments of similar size, and rewrite the segments that are mostly dead.
 
-    Scattered deletions make all segments due at once, so the older ones may be left to later calls.
+    One call does a bounded amount of work, newest segments first. Otherwise scattered deletions
+    could make it rewrite all segments at once.
     """
     found, spent = list[LiveSegment](), 0
     for group in reversed(_groups(part for part in parts if part.size)):

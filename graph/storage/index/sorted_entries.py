@@ -182,7 +182,7 @@ class SortedEntries:
         return _ascending(np.concatenate(rows), np.concatenate(ids))
 
     def _recent_from(self, key: bytes) -> list[Part]:
-        """The recent entries as runs, unless all are less than ``key``."""
+        """Return the recent entries as runs, or an empty list if all are less than ``key``."""
         if not self.recent or self.recent[-1] < key:
             return []
         if self._recent_runs is None:
@@ -308,7 +308,10 @@ class _RangeCursor:
         return self.start < self.stop
 
     def bound(self, count: int) -> bytes | None:
-        """The bound after the cursor's next ``count`` entries; None if no more follow them."""
+        """Return the bound with which ``advance`` consumes the next ``count`` entries.
+
+        Returns None if at most ``count`` entries are left.
+        """
         if self.stop - self.start <= count:
             return None
         position = self.stop - count if self.descending else self.start + count

@@ -219,7 +219,7 @@ class VectorIndex(SearchIndex):
         """Return the median of a sample as the centre, for each vector length to be quantized."""
         if len(ids) < _CODED_ROWS_MIN or root.live_max(self) <= _EXACT_ROWS_MAX:
             return {}
-        # A fixed stride could miss all entities that have a vector.
+        # Sample at random, because a fixed stride could miss all entities that have a vector.
         size = min(len(ids) // 4 + 1, BATCH_ROWS)
         sample = np.sort(np.random.default_rng(0).choice(ids, size, replace=False))
         centres = {}

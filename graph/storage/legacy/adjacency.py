@@ -126,9 +126,10 @@ class _ConvertedRun(AdjacencyRun):
 
 
 def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> AdjacencyGroup:
-    """Open a version 2 group as up to three runs: its main runs, its tails and its patches.
+    """Open a version 2 group, which has a main run, a tail and a patch for each type.
 
-    Forks that differ only in their newest entries can then share the other runs.
+    The main runs of all types become one run, the tails a second, and the patches a third. Forks
+    that differ only in their newest entries can then share the older runs.
     """
     runs: list[_LegacyPiece] = []
     tails: list[_LegacyPiece] = []

@@ -100,7 +100,9 @@ class IndexReads(Reads):
             return owner.expected
         segments = [part.segment for part in entries.refreshed(self, owner).parts]
         counts = [segment.dictionaries[0].term_count for segment in segments]
-        # The more often keys repeat within segments, the more of them the segments have in common.
+        # The answer lies between the largest segment's key count and the sum over all segments.
+        # Interpolate by the share of distinct keys: keys that repeat within a segment are likely to
+        # repeat across segments.
         most, total = max(counts, default=0), sum(counts)
         return most + (total - most) * total // max(sum([one.size for one in segments]), 1)
 

@@ -56,7 +56,8 @@ class _Connector:
             types,
         )
         self._last: Incident = ((), ())
-        self._source = self._target = -1  # one of them is the node that ``_last`` belongs to
+        # ``_last`` caches the adjacency list of either ``_source`` or ``_target``.
+        self._source = self._target = -1
 
     def between(self, source: int, target: int) -> tuple[list[int], int]:
         relationships, neighbours = self._last

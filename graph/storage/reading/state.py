@@ -105,7 +105,8 @@ class RootState:
         self.schema = parent.schema
         self.searches = parent.searches
         self.ranges = forked(ranges := parent.ranges)
-        # A large dictionary has just become shared, so the parent needs its own layer on it, too.
+        # If ``forked`` has shared the dictionary instead of copying it, the parent must not write
+        # to it any more. Give the parent a copy-on-write layer, too.
         if type(self.ranges) is not type(ranges):
             parent.ranges = forked(ranges)
         self.next_node_id = parent.next_node_id

@@ -27,7 +27,8 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["DistanceBounds", "QueriedParts", "Selection", "squared_distances"]
 
-# ``of_rank`` chooses its sampling step so that the wanted bound has about this rank in the sample.
+# ``of_rank`` estimates the n-th lowest bound from a sample. It samples about one in
+# ``n / _SAMPLE_RANK`` bounds, and returns the one with this rank in the sample.
 _SAMPLE_RANK: Final = 16
 # The relative error of a distance that is computed with 32 bits.
 _ROUNDING: Final = 2e-6

@@ -46,10 +46,12 @@ _BATCH_ROWS: Final = 32
 _BATCH_ROWS_MAX: Final = 4_096
 # The batch size, in documents, for phrase matching.
 _PHRASE_ROWS: Final = 256
-# The document frequency, in total or per segment, from which skipping a term's postings pays off.
+# A term is common if it occurs in ``_COMMON`` documents, or in ``_COMMON_PER_SEGMENT`` per segment.
+# Only for common terms does it pay to skip postings that cannot be among the best hits.
 _COMMON: Final = 16_384
 _COMMON_PER_SEGMENT: Final = 512
-# A search within these limits takes a millisecond or two. A lookup is of one term in one segment.
+# A search within these limits takes a millisecond or two. Beyond them, it calls
+# ``before_long_step``. Each search for one term in one segment counts as a lookup.
 _BRIEF_CHARS_MAX: Final = 1_024
 _BRIEF_LOOKUPS_MAX: Final = 128
 _BRIEF_POSTINGS_MAX: Final = 65_536
@@ -205,7 +207,10 @@ class _FulltextSearch:
         return found if found is None else _times(found, query.boost)
 
     def _with(self, query: q.LuceneQuery, found: Documents) -> Documents:
-        """In an index on all properties, keep the hits that match in the query's property."""
+        """Keep the hits in ``found`` that match in the property ``query.field``.
+
+        An index on all properties needs this recheck, because it does not keep them apart.
+        """
         self._before_long_step()
         kept: list[IntArray] = []
         for start in range(0, len(found.numbers), _COMMON):
@@ -337,7 +342,8 @@ class _FulltextSearch:
             ):
                 alike = 1 - changes / max(min(len(text), len(term)), 1) if changes else 1.0
                 near.add((-max(alike, 0.0), term))
-        count = self._reader.fields[field].count  # 0 if only hidden or dead texts have the term
+        # Skip terms with a count of 0, which occur only in hidden or deleted documents.
+        count = self._reader.fields[field].count
         best = islice((each for each in sorted(near) if count(each[1])), _EXPANSIONS_MAX)
         return _sum([_times(self._term(field, term), -alike) for alike, term in best])
 

@@ -31,8 +31,9 @@ _PROBED_ROWS_MIN = 49_152
 _FIRST_LISTS = 24
 # Beyond this share of the lists, one scan of the rest is faster than further rounds.
 _PROBED_SHARE_MAX: Final = 0.5
-# The ranking of the lists is trusted if at most the fraction ``_LATE_SHARE_MAX`` of the
-# ``_LOWEST_BOUNDS`` lowest distance bounds so far come from the last round.
+# A search tracks its ``_LOWEST_BOUNDS`` lowest distance bounds. If the last round supplied more
+# than the fraction ``_LATE_SHARE_MAX`` of them, the ranking of the inverted lists is unreliable,
+# and the search must go on.
 _LOWEST_BOUNDS: Final = 64
 _LATE_SHARE_MAX: Final = 0.2
 

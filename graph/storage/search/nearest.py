@@ -52,7 +52,8 @@ _ROUND_GROWTH: Final = 32
 # batches double in size, up to ``_SCORED_ROWS_MAX``.
 _SPARE_ROWS: Final = 8
 _SCORED_ROWS_MAX: Final = 4_096
-# Probing goes on while a round of lists has more than this many candidates for each hit.
+# A search reads further inverted lists if its last round found more than this many candidates per
+# wanted hit. A candidate is a vector whose distance bound is low enough for a hit.
 _LATE_CANDIDATES_PER_HIT: Final = 0.1
 # A search that probes inverted lists looks for at least this many hits. Fewer hits would say too
 # little about whether the remaining lists can be skipped.
@@ -154,7 +155,10 @@ class _TopHitsSearch:
         scanned: list[Selection],
         margin: float,
     ) -> list[InvertedListProbe]:
-        """Search ``scanned`` and the next lists of each probe. Returns the probes that go on."""
+        """Run one round: search the rows ``scanned`` and each probe's next inverted lists.
+
+        Returns the probes that need another round.
+        """
         probed = [probe.selections() for probe in probes]
         selections = [*chain(*probed), *scanned]
         bounds = DistanceBounds(queried, selections, margin)

@@ -130,8 +130,8 @@ def open_cells(root: RootState, top: DirectoryReader) -> None:
 
 def open_entities(root: RootState, top: DirectoryReader, *, of_nodes: bool) -> None:
     """Open the bitmap of the nodes that exist, or the relationship table."""
-    # The last argument decides which roots may share a chunk. It is needed because the data cached
-    # with a chunk depends on the names of labels and types, or on the heap.
+    # Roots share a chunk only if they pass the same last argument to ``open_chunks``. The data
+    # cached with a chunk depends on the names of labels and types, or on the heap.
     if of_nodes:
         open_chunks(root.alive, top, root.alive.packing, ("label", None))
     else:

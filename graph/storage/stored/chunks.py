@@ -139,7 +139,8 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
             chunk.origin.base.locate(source)
         stored, extent = chunk.stored, chunk.extent
         if stored is None and chunk.edits and extent is not None and extent.moved:
-            # The chunk was edited meanwhile, and its borrowed arrays would keep the old file open.
+            # The chunk has been edited since it was stored, and its block has moved. Copy its
+            # arrays into memory, because they would keep the old file open.
             if SPARE_MEMORY.has_room(CHUNK_IDS * patch_dtype(piece.layout).itemsize):
                 exchanged[number] = chunk.with_arrays(chunk.arrays)
             continue

@@ -205,7 +205,7 @@ class _GroupForm:
         return group
 
     def fits(self, part: AdjacencyGroup, patch: bytes) -> bool:
-        # Two roots with the same stored group may still differ in which entries are dead.
+        # Never share a group with dead entries: the same entry may be live in the other root.
         return part.patch == patch and not part.dead
 
 

@@ -175,9 +175,9 @@ class Unopened(MutableMapping[int, T]):
     def _part(self, number: int, blocks: Blocks, patch: bytes) -> T:
         if (made := self._made.get(number)) is not None:
             return made
-        # Only the first patched version of a part is shared with other roots. It is usually the
-        # parent's, and an entry for each fork's version would take as much memory as the part.
-        # Digests cached with a part also depend on the ids that its slots stand for.
+        # The shared cache holds only the first patched version of a part, usually the parent's. A
+        # cache entry for each fork's version would take as much memory as the part itself. The key
+        # includes the pack, because cached digests depend on which ids the slots hold.
         form = self._form
         key = form.kind, number, blocks, not patch, self._pack_names.get(number)
         known: T | None = self._shared.get(key)

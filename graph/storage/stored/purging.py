@@ -32,6 +32,6 @@ def purge_root(top: bytes, store: Store) -> Steps[bytes]:
     yield from purge_cells(root, store)
     for name, entries in list(root.ranges.items()):
         root.ranges[name] = yield from purged_entries(entries, store)
-    # This adds nothing new to the format: the root has search indexes or packs only if it was
-    # already stored in a version that supports them.
+    # These flags do not upgrade the root's format. They take effect only if it has search indexes
+    # or packs, and then it was already stored in a version that supports them.
     return (yield from write_root(root, store, SEARCH_VERSION | WITH_PACKS))

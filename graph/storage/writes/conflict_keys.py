@@ -99,12 +99,15 @@ def conflict_keys(write_set: WriteSet) -> ConflictKeys:
 
 
 def merged_at(nodes: Keys) -> Keys:
-    """The key, or keys, of a MERGE between existing ``nodes`` and nodes that MERGE has created."""
+    """Return the conflict keys of a MERGE that links the existing ``nodes`` to new nodes.
+
+    The new nodes are ones that MERGE has created. ``nodes`` is one id or an array of ids.
+    """
     return nodes | _MERGED_AT
 
 
 def nodes_among(keys: Iterable[int]) -> set[int]:
-    """The nodes that conflict keys say were changed or given a relationship."""
+    """Extract from conflict keys the nodes that were changed or given a relationship."""
     return {key & _ID_MASK for key in keys if key & ~_ID_MASK in (_NODE, _ATTACHED)}
 
 

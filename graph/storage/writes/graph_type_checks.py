@@ -73,7 +73,8 @@ class Violation(NamedTuple):
     rule: ConstraintInfo
     entity: str
     id: int
-    # The undeclared label or type. If ``key`` is set, all of the entity's labels, or its type.
+    # Without ``key``, this holds the undeclared label or type. With ``key``, it holds all of the
+    # node's labels, or the relationship's type.
     names: _Names = frozenset()
     key: str = ""  # the undeclared key
 
@@ -263,7 +264,10 @@ class _GraphTypeCheck:
                 self._suspect_removal(label, ids)
 
     def _suspect_progress_nodes(self, labelled: list[int]) -> None:
-        """Suspect the keys of progress nodes that gain a label, which ends their exemption."""
+        """Queue a check of the property keys of progress nodes that gain a label.
+
+        A node with one of ``_PROGRESS_LABELS`` is exempt only while it has no other label.
+        """
         for ids in _slices(labelled):
             names = self._final.names(NODE, ids)
             if found := list(compress(ids, map(_PROGRESS_LABELS.intersection, names))):
@@ -300,7 +304,7 @@ class _GraphTypeCheck:
         nodes += ends.tolist()
 
     def _suspect_removal(self, label: str, ids: list[int]) -> None:
-        """Suspect the nodes that lose a label, and their relationships that require it."""
+        """Queue a check of nodes that lose ``label``, and of relationships that require it."""
         self._names[NODE] += ids
         nodes = np.array(ids)
         nodes = nodes[self._root.nodes_alive(nodes)]
@@ -372,7 +376,10 @@ class _GraphTypeCheck:
                     yield Violation(rule, RELATIONSHIP, id)
 
     def _name_violation(self, entity: str, names: _Names) -> Violation | None:
-        """The violation, without an id, of any entity with these labels or this type."""
+        """Check a set of labels, or a type, against the graph type; None if it is valid.
+
+        The result applies to any entity with these names, so a violation has the id -1.
+        """
         schema = self._schema
         for name in sorted(names):
             declaration = schema.declaration(entity, name)

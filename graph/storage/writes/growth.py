@@ -61,7 +61,7 @@ __all__ = [
     "growth_bytes",
 ]
 
-# Each of these includes the bytes in the log, which is in memory, too.
+# The next three estimates include the item's bytes in the log, which is in memory, too.
 _NODE_BYTES = 16
 _RELATIONSHIP_BYTES = 96
 _CELL_BYTES = 28

@@ -245,7 +245,9 @@ def remove_entries(root: IndexReads, indexes: Sequence[Index], owner: int) -> No
             _replace_entry(root, index, owner, root.entry_key(index, owner), None)
         elif index.segmented:
             entries = root.searches[index.info.name]
-            if entries.is_due():  # a refresh after noting the change would index the entity again
+            # Refresh before recording the deletion. The entity is still in the root, so a refresh
+            # afterwards would index it again.
+            if entries.is_due():
                 entries.refreshed(root, index)
             root.searches = {**root.searches, index.info.name: entries.with_changes(owner)}
 

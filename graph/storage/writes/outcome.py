@@ -68,8 +68,8 @@ class ConstrainedEntities(Struct):
     rule: ConstraintInfo
     ids: list[int] | IntArray
     columns: list[Any]  # lists if ``ids`` is a list, else vectors
-    # The entities whose keys in the root are obsolete: they are deleted, or appear in a
-    # ``ConstrainedEntities``.
+    # The entities whose old keys in the root must be ignored. The write either deletes them, or
+    # their new values are in this or another ``ConstrainedEntities``.
     replaced: Container[int] = ()
 
 

@@ -28,9 +28,11 @@ __all__ = ["Repacker", "make_slots", "pack_chunks", "unpack_all"]
 
 # A chunk with more entities than this is not packed, because reads of a pack must translate ids.
 _THIN_ENTITIES_MAX = CHUNK_IDS // 8
-# The minimum number of adjacent chunks to merge while the resulting pack would have room for more.
+# The minimum number of adjacent chunks that are worth merging. Two are enough if the next chunk
+# would not fit, or if the merge combines existing packs.
 _RUN_CHUNKS_MIN = 4
-# One merge reads at most this many chunks of all arrays together, and this many adjacency entries.
+# The work limits of one merge: the chunks that it reads from all arrays together, and the adjacency
+# entries that it reads.
 _STEP_CHUNKS_MAX = 1_024
 _STEP_ENTRIES_MAX = 1 << 18
 # No survey (a scan for chunks to pack) starts while at least this fraction of all slots is in use.
@@ -152,7 +154,8 @@ def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None
         entries = sum([group.size for group in groups if group is not None])
         chunks += len(groups) + len(root.labels_members.dense_in(number))
     chunks += len((root.node_columns if of_nodes else root.relationship_columns).dense_in(number))
-    if entries > _STEP_ENTRIES_MAX:  # empty cells are negligible next to such long lists
+    # With this many adjacency entries, the space that packing would save is negligible.
+    if entries > _STEP_ENTRIES_MAX:
         return None
     is_half_dead = pack is not None and 2 * count <= pack.size
     return _ChunkRun([number], count, entries, chunks, int(pack is not None), is_half_dead)

@@ -105,7 +105,8 @@ class _Ids(Struct):
     # Ids that were referenced before any creation, which ``finish`` looks up together.
     needed: list[IntArray] = []
     _needed_count: int = 0
-    _members: set[int] | None = None  # the ids in the first ``_entered`` of ``arrays``
+    # ``_members`` caches the ids in ``arrays[:_entered]`` as a set.
+    _members: set[int] | None = None
     _entered: int = 0
 
     def create_one(self, new: int) -> None:

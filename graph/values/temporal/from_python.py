@@ -35,8 +35,8 @@ def temporal_from_python(
 
 def _date_time(value: datetime, nanoseconds: int) -> DateTime:
     if value.fold and value.tzinfo is not None:
-        # The second occurrence of the hour that repeats when clocks go back. The driver's
-        # conversion would choose the first.
+        # ``fold`` marks the second occurrence of the hour that repeats when clocks go back. Convert
+        # by the instant, because the driver's conversion would choose the first occurrence.
         microseconds = (value - _EPOCH) // timedelta.resolution
         is_named = isinstance(value.tzinfo, ZoneInfo)
         zone = value.tzinfo if is_named else timezone(value.utcoffset() or timedelta())
