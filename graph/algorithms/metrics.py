@@ -29,7 +29,7 @@ __all__ = ["METRICS", "Metric", "metric_of"]
 Array = npt.NDArray[Any]
 
 METRICS = ("DEFAULT", "COSINE", "EUCLIDEAN", "PEARSON", "JACCARD", "OVERLAP")
-# The matrix cells that are gathered at once for a tree level. A block fits the processor's cache.
+# Vectors are processed in blocks of this many coordinates, which fit the processor's cache.
 _BLOCK_CELLS = 1 << 18
 
 

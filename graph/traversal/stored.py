@@ -255,7 +255,7 @@ class StoredNetwork(Network):
         return self._known[first]
 
     def _surroundings(self, first: int, nodes_max: int) -> dict[int, Incident]:
-        """The unfiltered steps of a node, and of some nearby nodes that are not known yet."""
+        """Read the unfiltered relationships of ``first``, and of nearby uncached nodes."""
         found: dict[int, Incident] = {}
         queue = [first]
         for node in queue:  # the queue grows meanwhile

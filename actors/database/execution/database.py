@@ -152,7 +152,8 @@ class ServerDatabase:
     version = 0  # the version of the head
     view_version = 0
     swept_version = 0  # the view's version when old conflict keys were last forgotten
-    leader_view: View | None = None  # the newest view, once this leader has used the database
+    # The newest committed snapshot. None until this server has used the database as the leader.
+    leader_view: View | None = None
     ids: IdAllocator | None = None  # only on a leader; shared by a parent and its branches
     parent: ServerDatabase | None = None  # set only for a branch
     # Set only for a branch: the state at which it was forked. The base's number is the branch's

@@ -323,7 +323,7 @@ class PastChange(Struct, frozen=True, omit_defaults=True):
 
 @dataclass(frozen=True, slots=True)
 class PastChanged:
-    """The log command that forgets or erases pasts, or resets a database to a past state."""
+    """The log command that trims or erases retained history, or rolls a database back in time."""
 
     change: PastChange
     transaction: TransactionId

@@ -241,9 +241,10 @@ def _manifest(parts: Mapping[int, GroupBackup], directory: DatabaseDirectory) ->
 def _in_order(
     parts: Mapping[int, GroupBackup], graphs: Sequence[tuple[int, int]]
 ) -> Iterator[tuple[int | None, bytes]]:
-    """Yield all blocks as they come, and then the graphs, which are given as (group, number).
+    """Merge the groups' backup streams: yield all data blocks first, then each graph's own bytes.
 
-    The parts are read in turns, because a server closes a result that nobody fetches.
+    ``graphs`` lists the (Raft group, database number) pairs to include, in output order. The
+    streams are read round-robin, because a server closes a result that nobody fetches.
     """
     places: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
     with temporary_file() as path, path.open("w+b") as file:

@@ -41,8 +41,8 @@ class Schema:
     Attributes:
         labels: for each label, its ``count`` of nodes, and ``properties`` with the names of the
             types that each key has: ``{"count": 2, "properties": {"name": ["String"]}}``.
-        types: the same for each relationship type, and ``ends``: the pairs of labels that it
-            leads from and to.
+        types: for each relationship type, its ``count``, ``properties`` and ``ends``. The last
+            is a list of the (start label, end label) pairs that the type connects.
         indexes, constraints: ``name``, ``type``, ``entityType``, ``labelsOrTypes`` and
             ``properties`` of each, as in SHOW INDEXES. Empty if the user may not list them.
         graph_type: a graph type that the data satisfies, with the present constraints, as the text

@@ -40,7 +40,8 @@ __all__ = [
 
 END = b"\xff"
 
-# Each rank has two tags; only numbers use the second, for those that are not negative.
+# A key's first byte is the tag of its type. Tags are two apart, because numbers need two: one for
+# negative numbers, and one for the others.
 _TAGS = [bytes([2 * rank + 2]) for rank in range(semantics.NULL + 2)]
 _NEGATIVE = _TAGS[semantics.NUMBER][0]
 _POSITIVE = _NEGATIVE + 1

@@ -51,8 +51,8 @@ __all__ = ["CHANGES_MIN", "in_columns", "regrouped"]
 
 # Below this number of changes, applying them in order is faster than regrouping them.
 CHANGES_MIN = 128
-# The number of single changes that cost as much as one column operation. An operation also copies
-# its chunks out of their blocks.
+# From this number of changes, one bulk operation on a column is cheaper than single changes. The
+# bulk operation has a fixed cost, because it copies each stored chunk that it touches.
 _ROWS_MIN = 32
 # The same break-even point for unchecked changes. It is lower because they also need validation.
 _UNCHECKED_ROWS_MIN = 8

@@ -64,7 +64,7 @@ class ImportColumn:
     space: str = ""  # the id space
     reading: TextConventions = DEFAULT_READING
     escaped: bool = False
-    exact: bool = False  # spaces around names are significant
+    exact: bool = False  # spaces around the labels or the relationship type in a cell are kept
     trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
     declared: bool = False  # whether the header has named the type
     trims_members: bool = False  # blanks around the members of a list are dropped

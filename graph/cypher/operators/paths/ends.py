@@ -138,7 +138,11 @@ class _EndNodeSearch:
         return whole.take(_best(whole.pairs, whole.sure))
 
     def _last(self, level: _HopLevel) -> Iterator[IntArray]:
-        """Take the last hop. Yield the pairs with a known valid trail, then decide the others."""
+        """Expand the last hop, and yield the (input row, end node) pairs that match the pattern.
+
+        A pair whose recorded walk repeats a relationship is yielded only if a second search finds
+        a valid trail for it.
+        """
         hop = self.hops[-1]
         known: list[IntArray] = []
         others: list[IntArray] = []
