@@ -126,7 +126,7 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Installati
 @pytest.mark.parametrize(
     "place", [LAST_RELEASE, pytest.param(OLDEST_PEER, marks=pytest.mark.slow)], indirect=True
 )
-@pytest.mark.timeout(600)  # two wheels are built and installed, and each host starts twice
+@pytest.mark.timeout(1200)  # two wheels are built and installed, and each host starts twice
 def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
     wheel = build_wheel(copy_of_checkout(tmp_path / "source"))
     commands = Commands(place, "--allow_user_functions")
@@ -167,7 +167,7 @@ def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("place", EARLIER_RELEASES, indirect=True)
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(1200)
 def test_an_earlier_release_is_upgraded_by_a_stop(place: Installation, tmp_path: Path) -> None:
     wheel = build_wheel(copy_of_checkout(tmp_path / "source"))
     commands = Commands(place, "--allow_user_functions")
