@@ -159,13 +159,12 @@ def _status(as_json: bool, watch: float | None, address: str) -> None:
 def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
     """The status of each group."""
     try:
-        groups = _groups(ask)
+        groups = _groups_after_elections(ask)
     except NotNow:  # no server answers
         status = _status_by(ask, *_rows_and_storage(ask))
         return {FIRST_GROUP: replace(status, problems=status.problems or ("no server answers",))}
     if not groups:
         return {FIRST_GROUP: _status_by(ask, *_rows_and_storage(ask))}
-    groups = _after_elections(ask, groups)
     return together({group["group"]: _status_of_group(ask, group) for group in groups})
 
 
@@ -478,12 +477,16 @@ def _groups(ask: StatementSender) -> list[dict[str, Any]]:
     return [dict(zip(columns, row, strict=True)) for row in rows] if len(rows) > 1 else []
 
 
-def _after_elections(ask: StatementSender, groups: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Poll SHOW GROUPS briefly while a group has no leader, and return the latest rows."""
-    for _ in range(LOOKS_FOR_LEADER):
-        if not all(group["leader"] for group in groups):
-            time.sleep(POLL_SECONDS)
-            groups = _groups(ask) or groups
+def _groups_after_elections(ask: StatementSender) -> list[dict[str, Any]]:
+    """The rows of SHOW GROUPS, after a short wait for an election if a group has no leader.
+
+    The wait includes the time of the queries, which are slow while servers hang.
+    """
+    deadline = time.monotonic() + LOOKS_FOR_LEADER * POLL_SECONDS
+    groups = _groups(ask)
+    while not all(group["leader"] for group in groups) and time.monotonic() < deadline:
+        time.sleep(POLL_SECONDS)
+        groups = _groups(ask) or groups
     return groups
 
 
@@ -493,7 +496,7 @@ def _rows_of_all_groups(ask: StatementSender) -> tuple[list[dict[str, Any]], lis
     If the cluster has several groups, each row also has the key ``group``.
     """
     rows, problems = [], []
-    for group in (groups := _after_elections(ask, _groups(ask))):
+    for group in (groups := _groups_after_elections(ask)):
         number = group["group"]
         if not group["leader"]:
             problems.append(

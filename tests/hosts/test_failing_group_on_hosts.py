@@ -124,6 +124,8 @@ class Operator:
             healthy = pool.submit(lambda: [self.run(text, "moved") for text in statements])
             for monitor in monitors:
                 monitor.result()
+            for path in ("ready", "writable", "ready?group=2", "caught-up"):
+                eventually(lambda p=path: self.page(f"/health/{p}")[0] == 200, path)
             needing = NEED_ROOM if has_leader else NEED_A_LEADER
             failing = {text: pool.submit(self.run, text.format(name=name)) for text in needing}
             saved = pool.submit(backup, [f"{self.folder}/", self.flag])
@@ -158,15 +160,15 @@ class Operator:
     def watch_monitoring(self, pool, name, status):
         """Return a future for each monitor. With ``pytest -s``, each prints its delay."""
         began, has_leader = time.monotonic(), status == "full"
-        paths = {"ready": 200, "writable": 200, "ready?group=2": 200, "writable?group=1": 503}
-        paths |= {"caught-up": 200, "ready?group=1": 200 if has_leader else 503}
+        paths = {"writable?group=1": 503, "ready?group=1": 200 if has_leader else 503}
         gauge = f'rayft_group_has_leader{{group="1",rayft_group="1"}} {has_leader:.1f}'
         probes = {
             "SHOW GROUPS": lambda: self.run("SHOW GROUPS YIELD status")[1] == [status],
             "rayft status": lambda: self.problems() == [1],
-            "health": lambda: all(self.page(f"/health/{p}")[0] == paths[p] for p in paths),
             "the gauge": lambda: gauge in self.page("/metrics")[1],
         }
+        for path, code in paths.items():
+            probes[path] = lambda p=path, c=code: self.page(f"/health/{p}")[0] == c
 
         def watch(monitor):
             eventually(probes[monitor], f"{monitor} shows that group 1 is {name}", START_SECONDS)

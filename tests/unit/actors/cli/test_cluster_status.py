@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from itertools import count
 from types import SimpleNamespace
 from typing import Any
@@ -149,7 +150,8 @@ def test_the_command_reports_until_it_is_stopped(
         cluster.leader()
         arguments = ["--json", "--address", cluster.address()]
         first = administration_commands.status(arguments)
-        monkeypatch.setattr(administration_commands, "time", SimpleNamespace(sleep=sleep))
+        clock = SimpleNamespace(sleep=sleep, monotonic=time.monotonic)
+        monkeypatch.setattr(administration_commands, "time", clock)
         assert administration_commands.status([*arguments, "--watch=5"]) == 130
     lines = [line for line in capsys.readouterr().out.splitlines() if line[0] == "{"]
     once, *twice = map(json.loads, lines)
