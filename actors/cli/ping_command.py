@@ -85,9 +85,10 @@ def _ping_group(address: str, database: str | None) -> int:
 def _members(address: str, database: str | None) -> list[neo4j.Record]:
     """The rows of SHOW SERVERS, once a new leader knows all gateways' addresses."""
     deadline = time.monotonic() + GATEWAYS_SECONDS_MAX
-    with connected(address) as driver:
+    with connected(address) as driver, driver.session(database=database) as session:
         while True:
-            rows = driver.execute_query("SHOW SERVERS", database_=database).records
+            # The gateway waits for a leader. Retries of the driver would only repeat that wait.
+            rows = list(session.run("SHOW SERVERS"))
             members = [row for row in rows if row["role"] not in ("removed", "waiting")]
             if all(row["bolt_address"] for row in members) or time.monotonic() > deadline:
                 return members
