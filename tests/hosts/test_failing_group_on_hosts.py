@@ -26,6 +26,9 @@ from rayft.actors.base.limits import DISK_FREE_BYTES_MIN
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.administration_commands import replace_server, servers
 from rayft.actors.cli.backup_commands import backup, restore
+from rayft.actors.tools.backup.group_logs import with_log_of
+from rayft.actors.tools.backup.listing import log_heads
+from rayft.actors.tools.backup.locations import location_of
 from tests.cluster.running import connect, eventually
 from tests.hosts import Rig, why_not
 from tests.hosts.database import RPC_PORT, START_SECONDS, HostedDatabase
@@ -204,20 +207,29 @@ def fill_disk(host):
         os.posix_fallocate(file.fileno(), 0, excess)
 
 
+def archive_fifty_writes(operator):
+    """Write to group 1 under a scheduled backup, and return the folder of that backup."""
+    client = operator.rig.client
+    folder = client.disk / "rayft" / "backups"
+    command = "python3", "-m", "rayft", "backup", "backups/", "--every=1d", operator.flag
+    schedule = client.start(*command)
+    schedule.wait_for("all 4 databases")
+    for _ in range(50):
+        operator.run("CREATE ()", "sales")
+    ((last,),) = operator.run("SHOW SERVERS YIELD match_index RETURN max(match_index)", "system@1")
+    logs = with_log_of(location_of(str(folder)), 1)
+    eventually(lambda: any(h.last >= last for h in log_heads(logs).readable.values()), "archived")
+    schedule.stop()  # an erasure waits half a minute in each group for a running archive
+    return folder
+
+
 def test_a_group_is_paused_cut_off_filled_and_destroyed(tmp_path):
     with rayft.open() as standby, Rig(hosts=3, disk_mib=500) as rig:
         operator, others = Operator(rig, tmp_path, standby.serve()), rig.hosts[1:]
         create_groups(operator)
         source = f"bolt://{operator.database.address(1)}"
         follow = operator.start("follow", source, f"--address={operator.standby}")
-        archive = rig.client.disk / "rayft" / "backups"
-        schedule = rig.client.start(
-            "python3", "-m", "rayft", "backup", "backups/", "--every=1d", operator.flag
-        )
-        schedule.wait_for("all 4 databases")
         follow.wait_for("up to date")
-        for _ in range(50):
-            operator.run("CREATE ()", "sales")
 
         operator.run("CREATE ()", "moved", host=3)
         operator.run("ALTER DATABASE moved SET GROUP 2")
@@ -246,6 +258,7 @@ def test_a_group_is_paused_cut_off_filled_and_destroyed(tmp_path):
             host.free_disk()
         operator.await_status("online")
 
+        archive = archive_fifty_writes(operator)
         for host in others:
             host.cut_power()
         shutil.rmtree(operator.directory(2, 1))
