@@ -10,6 +10,7 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
@@ -67,6 +68,7 @@ __all__ = [
 ]
 
 POLL_SECONDS = 0.5
+GROUPS_AT_ONCE = 4  # each takes a connection
 LOOKS_FOR_LEADER = 4  # retries, in case an election is in progress
 MEETING_SECONDS = 20.0
 _DATABASES = (
@@ -165,18 +167,33 @@ def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
         return {FIRST_GROUP: replace(status, problems=status.problems or ("no server answers",))}
     if not groups:
         return {FIRST_GROUP: _status_by(ask, *_rows_and_storage(ask))}
-    return together({group["group"]: _status_of_group(ask, group) for group in groups})
+    clients = _client_counts(ask)  # before the threads below open more connections
+    with ThreadPoolExecutor(GROUPS_AT_ONCE) as pool:  # each group may wait for a silent host
+        asked = {one["group"]: pool.submit(_status_of_group, ask, one, clients) for one in groups}
+    return together({number: future.result() for number, future in asked.items()})
 
 
-def _status_of_group(ask: StatementSender, group: dict[str, Any]) -> ClusterStatus:
+def _client_counts(ask: StatementSender) -> list[list[Any]]:
+    with suppress(Failed, CommandOutcomeUnknown):  # the gateway is of an older version
+        return ask("CALL rayft.handle.clients()", group=None)
+    return []
+
+
+def _status_of_group(
+    ask: StatementSender, group: dict[str, Any], clients: list[list[Any]]
+) -> ClusterStatus:
+    storage = ask("SHOW STORAGE INFO", group=group["group"])
+    answering = {server for server, _, _ in storage}
+    if group["leader"] in answering and 2 * len(answering) <= len(group["servers"]):
+        # The leader may have stepped down meanwhile, and SHOW SERVERS would wait for a new one.
+        group = next((one for one in _groups(ask) if one["group"] == group["group"]), group)
     ask = partial(ask, group=group["group"])
-    storage = ask("SHOW STORAGE INFO")
     known = [(server, None) for server in group["servers"]]
     rows = [dict(row) for row in rows_without_leader(known, storage)]
-    if any(server == group["leader"] for server, _, _ in storage):
+    if group["leader"] in answering:
         with suppress(Failed):  # the leader was lost just now
             rows = _rows(ask)
-    status = _status_by(ask, rows, storage, with_databases=group["group"] == FIRST_GROUP)
+    status = _status_by(ask, rows, storage, clients, with_databases=group["group"] == FIRST_GROUP)
     if group["status"] == "behind":
         problem = "it has not yet applied a change of users or databases"
         return replace(status, problems=(*status.problems, problem))
@@ -187,17 +204,17 @@ def _status_by(
     ask: StatementSender,
     rows: list[dict[str, Any]],
     storage: list[list[Any]],
+    clients: list[list[Any]] | None = None,
     *,
     with_databases: bool = True,
 ) -> ClusterStatus:
     term: int | None = None
-    clients: list[list[Any]] = []
     databases: list[list[Any]] = []
     # This fails if the gateway that we ask has lost its own server.
     with suppress(Failed, CommandOutcomeUnknown):
         ((_, term),) = ask("SHOW RAFT INFO")
-    with suppress(Failed, CommandOutcomeUnknown):  # the gateway is of an older version
-        clients = ask("CALL rayft.handle.clients()", group=None)
+    if clients is None:
+        clients = _client_counts(ask)
     with suppress(Failed, CommandOutcomeUnknown):
         databases = ask(_DATABASES) if with_databases else []
     return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
