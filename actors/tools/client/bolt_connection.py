@@ -197,6 +197,8 @@ class BoltConnection:
         if protocol is None or version[:2] != b"\0\0":
             raise NotBolt("no Bolt server answers there", sent=False)
         self.dialect: Dialect = protocol.dialect
+        if token.get("scheme") == "basic":  # a busy server can take seconds to hash a password
+            self._socket.settimeout(max(seconds, GREETING_SECONDS_MAX))
         hello = self.succeeded()
         hints = hello.get("hints", {})
         self.is_rayft: bool = COLUMNS_PATCH in hello.get("patch_bolt", ())

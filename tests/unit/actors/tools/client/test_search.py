@@ -3,9 +3,16 @@
 from types import SimpleNamespace
 
 import pytest
+from bolt_cluster import BoltCluster
 
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.tools.client import discovery
-from rayft.actors.tools.client.bolt_connection import ConnectionLost
+from rayft.actors.tools.client.bolt_connection import (
+    GREETING_SECONDS_MAX,
+    BoltConnection,
+    ConnectionLost,
+)
 from rayft.actors.tools.client.errors import NotReachable
 
 
@@ -39,3 +46,19 @@ def test_all_gateways_share_one_deadline(waits, monkeypatch):
     ):
         discovery.find("head.invalid:6379", None)
     assert sum(waits) == discovery.SEARCH_SECONDS_MAX
+
+
+@pytest.mark.extended
+def test_the_check_of_a_password_may_outlast_the_search(monkeypatch):
+    timeouts, succeeded = [], BoltConnection.succeeded
+
+    def recorded(connection):
+        timeouts.append(connection._socket.gettimeout())
+        return succeeded(connection)
+
+    monkeypatch.setattr(BoltConnection, "succeeded", recorded)
+    settings = AuthenticationSettings(True, ("ada", passwords.hash_password("her password")))
+    with BoltCluster(1, settings) as cluster:
+        cluster.leader()
+        discovery.find(cluster.address(), ("ada", "her password"))[1].close()
+    assert set(timeouts) == {GREETING_SECONDS_MAX}
