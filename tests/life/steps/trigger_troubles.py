@@ -254,7 +254,7 @@ def commit_with_an_endless_trigger(life: Life) -> None:
         with site.driver_of().session(database="shop") as session:
             transaction = session.begin_transaction(metadata)
             transaction.run("CREATE ()").consume()
-            with pytest.raises(ClientError, match="exceeded the time limit for triggers"):
+            with pytest.raises(ClientError, match="ran longer than the time limit for triggers"):
                 transaction.commit()
         assert added, "the trigger has run in the thread that executes all writes"
         assert_stuck(

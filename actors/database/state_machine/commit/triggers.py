@@ -413,7 +413,9 @@ class Firer:
             return transaction.aborted()
         error = for_client(cause)
         reason = (
-            "It exceeded the time limit for triggers." if error.code == TIMED_OUT else error.message
+            "It ran longer than the time limit for triggers."
+            if error.code == TIMED_OUT
+            else error.message
         )
         may_pass = may_pass or error.code.startswith("Neo.TransientError")
         # A retry would exceed the same limit again.
