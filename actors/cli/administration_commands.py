@@ -169,8 +169,8 @@ def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
         return {FIRST_GROUP: _status_by(ask, *_rows_and_storage(ask))}
     clients = _client_counts(ask)  # before the threads below open more connections
     with ThreadPoolExecutor(GROUPS_AT_ONCE) as pool:  # each group may wait for a silent host
-        asked = {one["group"]: pool.submit(_status_of_group, ask, one, clients) for one in groups}
-    return together({number: future.result() for number, future in asked.items()})
+        statuses = list(pool.map(lambda one: _status_of_group(ask, one, clients), groups))
+    return together({one["group"]: status for one, status in zip(groups, statuses, strict=True)})
 
 
 def _client_counts(ask: StatementSender) -> list[list[Any]]:
@@ -186,7 +186,8 @@ def _status_of_group(
     answering = {server for server, _, _ in storage}
     if group["leader"] in answering and 2 * len(answering) <= len(group["servers"]):
         # The leader may have stepped down meanwhile, and SHOW SERVERS would wait for a new one.
-        group = next((one for one in _groups(ask) if one["group"] == group["group"]), group)
+        with suppress(Failed):
+            group = next((one for one in _groups(ask) if one["group"] == group["group"]), group)
     ask = partial(ask, group=group["group"])
     known = [(server, None) for server in group["servers"]]
     rows = [dict(row) for row in rows_without_leader(known, storage)]
