@@ -104,7 +104,7 @@ def test_columns_and_plans_show_the_names_of_the_text(graph, text):
     [
         ("CREATE (a)-[:R]->()", "`a`"),
         ("MERGE (a)-[:R]->()", "`a`"),
-        ("RETURN reduce(n = 0, a IN [1] | COUNT { ({k: n}) })", "use a, but not n:"),
+        ("RETURN reduce(n = 0, a IN [1] | COUNT { ({k: n}) })", "use a, but not n,"),
     ],
 )
 def test_an_error_shows_the_names_of_the_text(graph, rest, message):
