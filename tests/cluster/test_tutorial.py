@@ -13,6 +13,7 @@ from tests.manual.examples import examples
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 
+@pytest.mark.timeout(900)  # each step starts a program
 def test_the_tutorial() -> None:
     with new_place() as place:
         servers = Servers(place)
