@@ -8,7 +8,7 @@ graph out of the store, computes, and counts the rows. The others begin with a g
 in their own form.
 
 ``python benchmarks/algorithms.py --large 1000000 [name ...]`` measures Leiden, Dijkstra, Yen,
-FastRP and kNN, or those named, at so many relationships and a tenth as many nodes. "Algorithm" is
+FastRP and kNN, or those named, at that many relationships and a tenth as many nodes. "Algorithm" is
 the part of the statement that the peer does too. igraph lacks FastRP and kNN, so their peers are
 ``fastrp``, ``pynndescent`` and ``faiss-cpu``; a peer that is not installed is left out.
 """

@@ -2,7 +2,7 @@
 
     python benchmarks/bulk_import.py 10000000 --neo4j-admin 'neo4j-admin'
 
-makes CSV files of so many relationships between a tenth as many nodes, and prints the seconds that
+makes CSV files of that many relationships between a tenth as many nodes, and prints the time that
 each import took, and those of all processors. Neo4j's command writes the files of one server that
 does not run. ``--neo4j-admin`` may be any command that takes the same arguments.
 ``--release NAME=PATH`` also measures the ``memgraph_ha`` of another version, with its own servers.

@@ -21,7 +21,7 @@ SIZES = {"small": (10_000, 121_716), "medium": (100_000, 1_217_160)}
 # A query is stopped after this time, once it has run three times.
 SECONDS_MAX = 4.0
 ROUNDS_MIN = 3
-# So many first runs of each query give results that must agree between engines.
+# The number of initial runs of each query whose results must agree between engines.
 COMPARED = 3
 
 BIG = (

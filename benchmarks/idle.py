@@ -19,7 +19,7 @@ from pathlib import Path
 from local_cluster import ClusterError, LocalCluster
 
 TICKS = os.sysconf("SC_CLK_TCK")
-# So long after the start the last of its work is done.
+# The time after which a cluster has finished all its startup work.
 SETTLE_SECONDS = 5.0
 # Words in a command line, and what the process is. The node's names its agent, too: it comes first.
 KINDS = {

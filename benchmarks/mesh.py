@@ -31,7 +31,7 @@ async def create_groups(cluster: LocalCluster, count: int) -> None:
 
 
 def costs(groups: int, gateways: int, seconds: float) -> dict[str, list[float]]:
-    """The ``COLUMNS`` of the oldest process of each kind, beside so many further ones."""
+    """The ``COLUMNS`` of the oldest process of each kind, with further processes running."""
     flags = "--readers=0", f"--bolt_num_workers={1 + gateways}"
     with LocalCluster(servers=1, flags=flags) as cluster:
         run_event_loop(create_groups(cluster, groups))

@@ -85,7 +85,7 @@ def load(directory: Path, nodes: int) -> None:
 async def client(
     address: str, statements: Sequence[Statement], seconds: float, answers: dict[Any, Any]
 ) -> float:
-    """Send whole rounds of the statements for at least so long; return how many a second."""
+    """Send whole rounds of the statements for at least the given time; return their rate."""
     connection, began, count = await Connection.connect(address), time.monotonic(), 0
     try:
         for statement in cycle(statements):

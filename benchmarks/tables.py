@@ -4,7 +4,7 @@
     python benchmarks/tables.py 17687 read 1000000
     python benchmarks/tables.py 17687 write 1000000
 
-The first prints the seconds for reading so many rows of an Integer, a Float and a String, with the
+The first prints the time to read that many rows of an Integer, a Float and a String, with the
 Python handle and with Neo4j's driver: in turns, the best of two rounds. The second prints those for
 writing as many nodes from a Dataset, and starts a Ray of its own for that.
 """

@@ -440,7 +440,7 @@ def parse(arguments: Sequence[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--kill-every", type=float, default=5.0, help="seconds; 0: never")
     parser.add_argument("--batch", type=int, default=2000, help="rows in a transaction")
     parser.add_argument("--limit", type=int, help="only the first N packages")
-    parser.add_argument("--times", type=int, default=1, help="do it all so many times")
+    parser.add_argument("--times", type=int, default=1, help="the number of repetitions")
     parser.add_argument("--without", default="libssl3", help="what breaks without this package?")
     parser.add_argument("--path-from", default="gimp", help="why does this package ...")
     parser.add_argument("--path-to", default="libssl3", help="... need this one?")

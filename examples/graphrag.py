@@ -61,7 +61,7 @@ DOCUMENTS = {
         the Harbour Fund could lend money to farms. Olga Brandt offered fish for the lunches of the
         Island School.""",
 }
-# A report quotes at most so many sentences, and an answer has at most so many points.
+# The maximum numbers of sentences that a report quotes, and of points in an answer.
 REPORT_SENTENCES, POINTS = 12, 6
 BATCH_ROWS = 1_000
 QUESTION_WORDS = {"did", "do", "does", "how", "what", "when", "where", "which", "who", "why"}

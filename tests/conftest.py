@@ -45,7 +45,7 @@ STDERR = pytest.StashKey[int]()
 
 
 def pytest_addoption(parser):
-    parser.addoption("--cores", type=int, help="use the defaults of a host with so many cores")
+    parser.addoption("--cores", type=int, help="use the defaults of a host with this many cores")
     parser.addoption(
         "--generated",
         action="store_true",

@@ -147,7 +147,7 @@ READER_TRANSACTIONS = 6
 LABEL_SETS = 7
 # From this format on, a cluster may have more than one Raft group (``groups/DESIGN.md``).
 GROUPS = 7
-# From this format on, checkpoints have text, point and full-text indexes, and the marks of vectors.
+# From this format on, checkpoints store search indexes, so a restart need not rebuild them.
 STORED_SEARCHES = 7
 
 # From this format on, a lost group can be given up, a group can add a server with any id, and

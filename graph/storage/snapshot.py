@@ -366,7 +366,7 @@ def read_snapshot(
     if len(raw) != 8 or struct.unpack("<Q", raw)[0] != count:
         raise CorruptionError(f"snapshot section {count} (END): sections are missing")
     if source.more():
-        raise CorruptionError("bytes after the end of a snapshot image")
+        raise CorruptionError("there are extra bytes after the end of a snapshot image")
     return loader.finish(fills_indexes, grown)
 
 
@@ -487,7 +487,7 @@ class _SnapshotLoader:
         root = self.root
         root.next_node_id, root.next_relationship_id = reader.i64(), reader.i64()
         if not (0 <= root.next_node_id <= ID_MAX and 0 <= root.next_relationship_id <= ID_MAX):
-            raise CorruptionError("a next id is out of range")
+            raise CorruptionError("the counter for new node or relationship ids is out of range")
         labels, types, keys = _get_texts(reader), _get_texts(reader), _get_texts(reader)
         root.add_names(labels, types, keys)
         if [len(root.label_names), len(root.type_names), len(root.key_names)] != [
@@ -495,7 +495,7 @@ class _SnapshotLoader:
             len(types),
             len(keys),
         ]:
-            raise CorruptionError("a name occurs twice")
+            raise CorruptionError("a label, relationship type or property key is listed twice")
         count = reader.u32()
         if count > INDEXES_MAX:
             raise CorruptionError(f"{count} indexes exceed the limit of {INDEXES_MAX}")
@@ -517,7 +517,7 @@ class _SnapshotLoader:
             return
         count = reader.u32()
         if count > (most := INDEXES_MAX + DEPENDENT_CONSTRAINTS_MAX):
-            raise CorruptionError(f"{count} constraints are more than {most}")
+            raise CorruptionError(f"{count} constraints exceed the limit of {most}")
         for _ in range(count):
             name, kind, entity, label, wanted, *role = _get_texts(reader)
             properties = tuple(_get_texts(reader))
@@ -580,7 +580,7 @@ class _SnapshotLoader:
             sources = reader.array("<i8", count).astype(np.int64)
             targets = reader.array("<i8", count).astype(np.int64)
             if count and not (0 < int(types.min()) <= int(types.max()) <= len(root.type_names)):
-                raise CorruptionError("a relationship of an unknown type")
+                raise CorruptionError("a relationship has an unknown type")
             own_types, own_sources, own_targets = table.own(chunk)
             own_types[offsets], own_sources[offsets], own_targets[offsets] = types, sources, targets
             table.count += count
@@ -589,14 +589,14 @@ class _SnapshotLoader:
             np.concatenate(column) for column in zip(*parts, strict=True)
         )
         if not (root.alive.mask(sources).all() and root.alive.mask(targets).all()):
-            raise CorruptionError("a relationship whose source or target does not exist")
+            raise CorruptionError("a relationship's source or target does not exist")
         if len(ids):
             root.own_topology().add(table, types.astype(np.int64), ids, sources, targets)
 
     def finish(self, fills_indexes: bool, grown: Callable[[Root, int], None]) -> Root:
         """Build the indexes and return the root, after all sections have been read."""
         if not self.begun:
-            raise CorruptionError("a snapshot image without a META section")
+            raise CorruptionError("the snapshot image has no META section")
         root = self.root
         indexes = {
             info.name: build_index(root, info)
@@ -653,7 +653,7 @@ def _read_cells(owner: TaggedCells, tags: TagArray, reader: ByteReader) -> IntAr
 def _name(reader: ByteReader, names: Names) -> int:
     number = reader.u32()
     if number >= len(names):
-        raise CorruptionError(f"name {number} is not in the catalog")
+        raise CorruptionError(f"no label, type or property key has the number {number}")
     return number
 
 

@@ -274,7 +274,7 @@ def test_into_a_running_cluster_while_clients_write(saved: Saved, cluster: Clust
 
 
 def steps(session: neo4j.Session, after: int, do: Any) -> Any:
-    """Runs the steps of a restore, and ``do`` once so many were done."""
+    """Runs the steps of a restore, and calls ``do`` after the given number of steps."""
     done = 0
 
     def run(statement: str, parameters: dict[str, Any]) -> list[list[Any]]:

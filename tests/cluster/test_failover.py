@@ -319,7 +319,7 @@ def test_the_page_says_who_leads_after_its_server_was_killed(cluster: Cluster) -
             page.get_by_text(f"Server {event}").first.wait_for()
 
 
-# The command, with so many batches that there is time to kill something between them.
+# The command, with enough batches that there is time to kill something between them.
 SMALL_BATCHES = """
 from rayft.actors.cli import main
 from rayft.actors.tools.transfer.tables import csv_blocks

@@ -53,7 +53,7 @@ class Gateway(Servers):
         return sum(map(float, found))
 
     def transactions(self, stack: ExitStack, count: int) -> list:
-        """Begin so many transactions on connections of their own, or until one is refused."""
+        """Begin the given number of transactions, one per connection. Stop at a refusal."""
         driver, begun = stack.enter_context(self.driver()), []
         with suppress(Neo4jError):
             while len(begun) < count:

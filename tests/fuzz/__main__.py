@@ -18,7 +18,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.fuzz", description=__doc__)
     parser.add_argument("--count", type=int, default=20_000, help="how many texts")
     parser.add_argument("--seed", type=int, default=0, help="of the random choices")
-    parser.add_argument("--seconds", type=float, default=float("inf"), help="stop after so long")
+    parser.add_argument("--seconds", type=float, default=float("inf"), help="the time limit")
     given = parser.parse_args()
     fuzzer = Fuzzer()
     kinds: dict[str, Finding] = {}

@@ -285,7 +285,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.fuzz.bolt", description=__doc__)
     parser.add_argument("--seed", type=int, default=0, help="of the first conversation")
     parser.add_argument("--count", type=int, default=10**9, help="how many")
-    parser.add_argument("--seconds", type=float, default=60.0, help="stop after so long")
+    parser.add_argument("--seconds", type=float, default=60.0, help="the time limit")
     given = parser.parse_args()
     structlog.configure(cache_logger_on_first_use=False)
     kinds, summary = asyncio.run(fuzz(given.seed, given.count, given.seconds))

@@ -118,7 +118,7 @@ PARAMETERS: dict[str, Any] = {
 
 
 def with_data(users: int) -> Database:
-    """The graph for so many users, with no indexes but those on ids."""
+    """The graph for the given number of users, with no indexes but those on ids."""
     database = Database()
     for text in _CONSTRAINTS:
         database.load(text, {})

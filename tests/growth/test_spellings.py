@@ -11,7 +11,7 @@ import pytest
 from tests.growth.work import Database
 
 _PEOPLE = 600
-# A spelling may take so many times the work of another, and one more pass over the people.
+# A spelling may take this many times the work of another, and one more pass over the people.
 _FACTOR, _SLACK = 3, 4 * _PEOPLE
 
 

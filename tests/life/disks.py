@@ -59,7 +59,7 @@ def scrub(server: Server) -> None:
 
 
 def leave_free(server: Server, free_bytes: int) -> None:
-    """Shrink a disk until so much is free. That follows the sizes of its files from now on."""
+    """Shrink a disk to the given free space, which then changes with the sizes of its files."""
 
     def used() -> int:
         return sum(map(len, server.disk.files.values()))

@@ -103,7 +103,7 @@ def _parsed(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument("--workload", choices=WORKLOADS, help="this workload only")
     parser.add_argument("--seconds", type=float, default=60.0, help="of faults, for each pair")
     parser.add_argument(
-        "--hours", type=float, default=0.0, help="begin again until so long is over"
+        "--hours", type=float, default=0.0, help="repeat the run for this many hours"
     )
     parser.add_argument("--readers", type=int, default=0, help="of each server, under all faults")
     parser.add_argument("--seed", type=int, help="of all choices; drawn and printed if not given")

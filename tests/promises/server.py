@@ -107,7 +107,7 @@ class Server:
     executors: tuple[Any, ...] = ()  # of the server and of its reader
     main: str = "neo4j"  # the database of ``handle``, which tests call neo4j
     drivers: dict[str, neo4j.Driver] = field(default_factory=dict)
-    # By so much, the clock in statements' limits is ahead. So only they notice their deadlines.
+    # An offset for the clock in statements' limits, so that no other deadline expires.
     late_seconds: float = 0.0
 
 

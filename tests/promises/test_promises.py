@@ -198,7 +198,7 @@ def ends_when_it_is_terminated(check):
 
 
 def _holding(mib):
-    """An expression that holds so many MiB for the first node."""
+    """An expression that holds the given number of MiB for the first node."""
     return f"replace(left('{'x' * 1024}', 1 / n.i * 1024), 'x', '{'y' * 1024 * mib}')"
 
 

@@ -112,7 +112,7 @@ def _options() -> argparse.Namespace:
     parser.add_argument("--rayft", help="bolt://... of a running Rayft; else the engine alone")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--statements", type=int, default=10_000, help="how many")
-    parser.add_argument("--seconds", type=float, default=1e9, help="stop after so long")
+    parser.add_argument("--seconds", type=float, default=1e9, help="the time limit")
     parser.add_argument("--values", type=int, default=0, help="how many more with parameters")
     parser.add_argument("--rows", type=int, default=100, help="parameters for one expression")
     parser.add_argument("--corpus", choices=[*_CORPORA, "values"], help="by default all")

@@ -55,7 +55,7 @@ class Question(NamedTuple):
 def questions(
     make: Callable[[Random], tuple[str, bool]], random: Random, rows: int, newer: float
 ) -> Iterator[Question]:
-    """Questions without end, each with so many different rows of values at most."""
+    """Generate questions endlessly, each with a limited number of distinct rows of values."""
     while True:
         template, _ = make(random)
         if "reduce(" in template:

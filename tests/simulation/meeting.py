@@ -26,7 +26,7 @@ __all__ = ["Meeting"]
 ORDERED, UNORDERED = (0, 1), (2, 3)
 VISITS_MAX = 100
 VISITS_PER_TAG = 4
-# In a healed cluster nobody waits for so long, and idle transactions still have their locks.
+# In a healed cluster nobody waits this long, and idle transactions still have their locks.
 CALM_TIMEOUT_MS = 2_500
 SETUP = (
     "CREATE CONSTRAINT account_key IF NOT EXISTS FOR (a:Account) REQUIRE a.key IS UNIQUE",

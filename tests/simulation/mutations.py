@@ -875,7 +875,7 @@ def _found_in_product(seed: int, run: Callable[[int], Result] = run_seed) -> str
 
 
 def hunt(mutation: Mutation, seeds: int) -> Caught:
-    """Run seeds from 0 on, at most so many, until one catches the mutation."""
+    """Run seeds from 0 up to a limit, until one catches the mutation."""
     passed_over: list[int] = []
     for seed in range(seeds):
         failure = _with(mutation, seed)
@@ -918,7 +918,7 @@ def main(arguments: list[str] | None = None) -> int:
     """The command. The exit status is 1 if a mutation lives, or the product fails a seed."""
     parser = argparse.ArgumentParser(prog="python -m tests.simulation.mutations")
     parser.add_argument("names", nargs="*", metavar="NAME", help="mutations (default: all)")
-    parser.add_argument("--seeds", type=int, default=200, help="at most so many (default 200)")
+    parser.add_argument("--seeds", type=int, default=200, help="the most to try (default 200)")
     parser.add_argument("--jobs", type=int, default=1, help="processes (default 1)")
     given = parser.parse_args(arguments)
     unknown = sorted(set(given.names) - set(MUTATIONS))

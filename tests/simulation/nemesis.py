@@ -27,7 +27,7 @@ __all__ = ["Nemesis"]
 RETRY_US = 40_000
 ANY_WRITE = ("write", "sync", "create", "rename", "remove", "truncate")
 
-# A removed server may run on and write nothing: after so many looks it is another one's turn.
+# A removed server may run on and write nothing: after this many polls, another is chosen.
 _TRAP_LOOKS = 60
 
 

@@ -67,7 +67,7 @@ class Swarm:
     loss: float
     duplication: float
     network_us: int
-    network_tail_us: int  # now and then a message takes up to so long
+    network_tail_us: int  # the maximum delay of an occasional slow message
     disk_us: int
     task_us: int  # how long a thread may take to get to its work
     skew: int  # per mille by which clocks may run fast or slow
@@ -231,7 +231,7 @@ class Swarm:
 
     @property
     def stall_us_max(self) -> int:
-        """For so long a gateway vouches for its server."""
+        """How long a gateway vouches for its server."""
         return 8 * self.election_timeout_max_ms * 1_000
 
     def show(self) -> str:

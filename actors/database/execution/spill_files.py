@@ -62,7 +62,7 @@ class SpillFiles:
     def create(self) -> _StatementSpillFile:
         if len(self._open_files()) >= (most := _files_max()):
             remedy = "Run fewer large queries at once" + ", raise `ulimit -n`" * (most < _FILES_MAX)
-            raise _refusal(f"running queries already use {most} of them", remedy)
+            raise _refusal(f"running queries already use {most} temporary files", remedy)
         try:
             file = _StatementSpillFile(self, tempfile.TemporaryFile(dir=self._directory))  # noqa: SIM115
         except OSError as error:

@@ -11,8 +11,8 @@ _MIB: Final = 2**20
 _HEADROOM_BYTES: Final = 64 * _MIB
 # The most that a target keeps in its log and its memory until a checkpoint has stored it.
 _BUFFERED_BYTES_MAX: Final = 96 * _MIB
-# Space for buffered blocks is reserved this number of times, because each server has yet to write
-# them, and the servers may share one disk.
+# The number of copies of the buffered blocks for which disk space is reserved. Each server of the
+# target group will write its own copy, and the servers may share one disk.
 _COPIES: Final = 3
 
 

@@ -47,7 +47,7 @@ OVERTAKEN_SECONDS = 0.5
 # The size limit of an encoded task. A task with larger parameters is not worth sending to helpers
 # with each part.
 TASK_BYTES_MAX = 256 << 10
-# A part that was lost this number of times may itself be the cause, so it is handed back for the
+# A part that was lost this many times may itself be the cause, so it is handed back for the
 # statement to run.
 LOSSES_MAX = 2
 

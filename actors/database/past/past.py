@@ -277,7 +277,7 @@ class Past:
         return as_root(journal) if period.serial == serial else self.roots_of(period)[1]
 
     def marks(self) -> Iterator[Mark]:
-        """Yield the marks of all states, the newest first. Raises ``CorruptionError``."""
+        """Yield each state's log index, time and size, newest first. Raises ``CorruptionError``."""
         last = None
         for period in reversed(self.periods):
             journal = journal_in(self.journal_of(period))

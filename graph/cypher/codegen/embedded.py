@@ -46,7 +46,7 @@ def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
     alone = replace(plan, input=p.Argument())
     calls = [node.name for node in walk(alone) if isinstance(node, p.ProcedureCall)]
     if writes(alone) or not all(name.startswith(_SMALL_PROCEDURES) for name in calls):
-        raise NotGeneratedError(f"{type(plan).__name__} cannot be run twice")
+        raise NotGeneratedError(f"{type(plan).__name__} is not safe to run again after a fallback")
     g.may_wait = g.may_wait or any(name.startswith(_WAITING) for name in calls)
     g.has_operators = True
     held = g.assign("[]")

@@ -83,7 +83,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
 def _generate(write: RowByRow, kinds: dict[str, Kind]) -> _PieceProgram:
     plan = replace(write.plan, input=p.Argument())
     if has_state(plan) or any(isinstance(node, p.Delete) for node in walk(plan)):
-        raise NotGeneratedError("the operators keep track of counters and of deleted entities")
+        raise NotGeneratedError("the plan deletes entities, or keeps state between rows")
     g = new_generator(plan, write.procedures, write.functions)
     origins, values, number = g.assign("[]"), g.assign("[]"), g.local()
     given = {name: Value(g.local(), kind) for name, kind in kinds.items()}

@@ -197,7 +197,7 @@ def _key_of_equals(values: list[Any], work: Work) -> Any:
 def _union(g: Generator, plan: p.Union, enclosing: Enclosing) -> Iterator[Row]:
     if writes(plan) and not g.results_wait:
         raise NotGeneratedError(
-            "each part returns its nodes as they are before the next one writes"
+            "a later part of this UNION could change the nodes that an earlier part returns"
         )
     held = g.assign("[]")
     for part in plan.parts:

@@ -106,7 +106,7 @@ def _names(g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], ro
 def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     if plan.named or any(new.properties and is_volatile(new.properties) for new in entities):
-        raise NotGeneratedError("the pattern is known only when the statement runs")
+        raise NotGeneratedError("MERGE has dynamic names or non-deterministic properties")
     names = [new.variable for new in entities] + ([plan.path[0]] if plan.path else [])
     before = g.collected(plan.input, enclosing)
     after = Buffer(g, enclosing)

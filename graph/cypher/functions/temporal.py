@@ -145,7 +145,7 @@ def _check_fields(name: str, fields: Fields, *allowed: frozenset[str]) -> None:
         if any(key in names for names in allowed):
             continue
         if key in DATE_FIELDS or key in CLOCK_FIELDS or key in _OTHER_FIELDS:
-            raise CypherTypeError(f"No such field: `{key}` of what {name}() gives.")
+            raise CypherTypeError(f"No such field: `{key}` in the result of {name}().")
         raise argument_error(name, f"unknown field `{key}`.")
 
 

@@ -164,7 +164,9 @@ def time_from_fields(fields: Mapping[str, Any], base: Any, zone: native.tzinfo |
             elif missing is not None:
                 raise CypherArgumentError(f"`{name}` cannot be given without `{missing}`.")
         if missing is not None and nanosecond(fields) is not None:
-            raise CypherArgumentError(f"A part of a second cannot be given without `{missing}`.")
+            raise CypherArgumentError(
+                f"A fraction of a second cannot be given without `{missing}`."
+            )
     hour = _field(fields, "hour", 0 if base is None else base.hour)
     minute = _field(fields, "minute", 0 if base is None else base.minute)
     second = _field(fields, "second", 0 if base is None else base.second)

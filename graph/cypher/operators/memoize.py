@@ -40,7 +40,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["MemoShape", "MemoizeOperator"]
 
-# The cache is bypassed until this number of input rows has arrived.
+# The cache is bypassed until this many input rows have arrived.
 _ROWS_MIN = 16
 # Caching starts at this ratio of input rows to distinct keys.
 _REPEATS_MIN = 1.25

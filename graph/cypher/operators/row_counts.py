@@ -34,7 +34,7 @@ class PredicateEstimate:
     rows_per_input: float
 
     def is_close_to(self, rows: int) -> bool:
-        """Whether about this number of rows was expected for one input row."""
+        """Whether ``rows`` is close to the estimated number of rows per input row."""
         return rows / _CLOSE_RATIO <= self.rows_per_input <= rows * _CLOSE_RATIO
 
     def count(self, context: Context, inputs: int, candidates: int, passed: int) -> None:

@@ -45,7 +45,7 @@ _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 _KEPT_RELATIONSHIPS_MIN, _KEPT_ARRAYS_MAX, _KEPT_NUMBERS_MAX = 10_000, 128, 4_096
 # The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_PARTS.
 _DRIFT_PARTS = 128
-# Values count as common if they occur this number of times in a sample, on average.
+# Values count as common if they occur this many times in a sample, on average.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}

@@ -23,7 +23,7 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP, SOURCE, TARGET, Schem
 __all__ = ["impossible_patterns"]
 
 _REMEMBERED_MAX: Final = 4_096  # the maximum number of cached statements per schema
-# At most this number of nodes of the rarer label is scanned for a node with both labels.
+# At most this many nodes of the rarer label are scanned for a node with both labels.
 _EXAMINED_NODES_MAX: Final = 65_536
 
 # A relationship pattern, with the labels of its left and its right node.

@@ -73,7 +73,8 @@ def plan_pieces(
     fields: tuple[str, ...] = ()
     for number, piece in enumerate(pieces, 1):
         context, before = context_of(query, statistics, procedures), scope
-        # Between two pieces, other transactions may delete the entities in the input rows.
+        # The input rows come from an earlier transaction of this statement, so their nodes and
+        # relationships may have been deleted since.
         context.has_deleted = bool(scope)
         plan, fields, scope = context.plan_clauses(
             piece.clauses, before, {}, mentioned(pieces[number:])

@@ -213,7 +213,7 @@ def pairs_with_offset(call: Call, values: List, offset: int) -> Iterator[tuple[A
 
 def _parts(values: List | None, size: int) -> list[list[Any]]:
     if size < 1:
-        raise ValueError("the size of a part must be positive.")
+        raise ValueError("the size of each sublist must be positive.")
     found = values or ()
     return [list(found[start : start + size]) for start in range(0, len(found), size)]
 

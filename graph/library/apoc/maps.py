@@ -326,7 +326,7 @@ def unflatten(map: Map, delimiter: str | None) -> Map:
         for key in path:
             inner = level.get(key, {})
             if not isinstance(inner, dict):
-                raise ValueError(f"`{whole}` needs a map where there is another value.")
+                raise ValueError(f"`{whole}` is a path through a value that is not a map.")
             if id(inner) not in owned:
                 inner = level[key] = dict(inner)
                 owned[id(inner)] = inner

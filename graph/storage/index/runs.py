@@ -117,7 +117,7 @@ class Liveness:
 
     @staticmethod
     def full(count: int) -> Liveness:
-        """Make the marks for ``count`` entries that are all live."""
+        """Create the liveness flags for ``count`` entries that are all live."""
         whole, rest = divmod(count, 1 << _PAGE_BITS)
         pages = (b"\1" * (1 << _PAGE_BITS),) * whole + ((b"\1" * rest,) if rest else ())
         return Liveness(pages, b"\1" * len(pages), count)
@@ -177,7 +177,7 @@ class Liveness:
 
     @staticmethod
     def of(marks: BoolArray) -> Liveness:
-        """Make the marks for the entries that are true in an array."""
+        """Create the liveness flags from a Boolean array, in which true means live."""
         full = b"\1" * (1 << _PAGE_BITS)
         starts = range(0, len(marks), len(full))
         pages = [marks[start : start + len(full)].tobytes() for start in starts]

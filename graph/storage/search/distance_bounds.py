@@ -25,7 +25,7 @@ from rayft.graph.storage.index.vector_segments import record_fields
 from rayft.graph.storage.index.vectors import segment_of
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["DistanceBounds", "QueriedParts", "Selection", "squared_distances"]
+__all__ = ["DistanceBounds", "QueriedParts", "SegmentRows", "squared_distances"]
 
 # ``of_rank`` estimates the n-th lowest bound from a sample. It samples about one in
 # ``n / _SAMPLE_RANK`` bounds, and returns the one with this rank in the sample.
@@ -34,7 +34,7 @@ _SAMPLE_RANK: Final = 16
 _ROUNDING: Final = 2e-6
 
 
-class Selection(NamedTuple):
+class SegmentRows(NamedTuple):
     """Selected ``rows`` (None: all) of the segment at index ``number`` in ``QueriedParts``."""
 
     number: int
@@ -98,7 +98,7 @@ class DistanceBounds:
     each selection in ``coarse``, and of the end.
     """
 
-    def __init__(self, queried: QueriedParts, selections: list[Selection], margin: float) -> None:
+    def __init__(self, queried: QueriedParts, selections: list[SegmentRows], margin: float) -> None:
         self._queried, self._selections, self._margin = queried, selections, margin
         bounds = [queried.coarse(number, rows, margin) for number, rows in selections]
         self.coarse: Floats = np.concatenate(bounds)

@@ -21,7 +21,7 @@ import numpy as np
 from rayft.graph.storage.base.distinct import spans
 from rayft.graph.storage.index.bit_codes import Floats
 from rayft.graph.storage.index.segments import SegmentPage
-from rayft.graph.storage.search.distance_bounds import QueriedParts, Selection
+from rayft.graph.storage.search.distance_bounds import QueriedParts, SegmentRows
 
 __all__ = ["InvertedListProbe", "plan_probes"]
 
@@ -52,14 +52,14 @@ class InvertedListProbe:
         self._stop = round(effort * _FIRST_LISTS)
         self._lowest: Floats = np.empty(0, np.float32)
 
-    def selections(self) -> list[Selection]:
+    def selections(self) -> list[SegmentRows]:
         """Return the rows that the current round reads in each part."""
         lists = np.sort(self._ranked[self._start : self._stop])
         starts = self._offsets[:, lists].astype(np.int64)
         sizes = self._offsets[:, lists + 1] - starts
         rows = spans(starts.ravel(), sizes.ravel())
         cuts = pairwise([0, *sizes.sum(axis=1).cumsum().tolist()])
-        return [*map(Selection, self._numbers, [rows[start:stop] for start, stop in cuts])]
+        return [*map(SegmentRows, self._numbers, [rows[start:stop] for start, stop in cuts])]
 
     def advance(self, bounds: Floats, *, had_candidates: bool) -> bool:
         """End a round, whose rows had these coarse bounds. Returns whether another must follow."""
@@ -82,15 +82,15 @@ class InvertedListProbe:
 
 def plan_probes(
     queried: QueriedParts, effort: float
-) -> tuple[list[InvertedListProbe], list[Selection]]:
+) -> tuple[list[InvertedListProbe], list[SegmentRows]]:
     """Divide parts into those whose lists are probed, and those that are scanned whole."""
     by_centroids = defaultdict[SegmentPage | None, list[int]](list)
     for number, segment in enumerate(queried.segments):
         by_centroids[segment.centroid_page].append(number)
-    probes, scanned = list[InvertedListProbe](), list[Selection]()
+    probes, scanned = list[InvertedListProbe](), list[SegmentRows]()
     for page, group in by_centroids.items():
         if page is not None and sum([queried.segments[n].size for n in group]) >= _PROBED_ROWS_MIN:
             probes.append(InvertedListProbe(queried, group, effort))
         else:
-            scanned += [Selection(number, None) for number in group]
+            scanned += [SegmentRows(number, None) for number in group]
     return probes, scanned

@@ -33,7 +33,7 @@ from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.search.distance_bounds import (
     DistanceBounds,
     QueriedParts,
-    Selection,
+    SegmentRows,
     squared_distances,
 )
 from rayft.graph.storage.search.list_probes import InvertedListProbe, plan_probes
@@ -142,7 +142,7 @@ class _TopHitsSearch:
         else:
             rows = [segment_of(part).rows_of(part.places(among)) for part in queried.parts]
             margin = self._index.margin(sum(map(len, rows)))
-            probes, scanned = [], [*map(Selection, range(len(rows)), rows)]
+            probes, scanned = [], [*map(SegmentRows, range(len(rows)), rows)]
         if probes:
             self._count = max(self._count, _PROBED_HITS_MIN)
         while probes or scanned:
@@ -152,7 +152,7 @@ class _TopHitsSearch:
         self,
         queried: QueriedParts,
         probes: list[InvertedListProbe],
-        scanned: list[Selection],
+        scanned: list[SegmentRows],
         margin: float,
     ) -> list[InvertedListProbe]:
         """Run one round: search the rows ``scanned`` and each probe's next inverted lists.

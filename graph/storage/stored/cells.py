@@ -188,7 +188,7 @@ class _SparseForm(NamedTuple):
     def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> SparseChunk:
         rows, edits = NO_ROWS, CellArrays.parse(patch[8:])
         if edits is None:
-            raise CorruptionError("the patch of a chunk of the stored graph is malformed")
+            raise CorruptionError("the stored graph has a chunk whose list of edits is malformed")
         if blocks:
             key = "rows", blocks[0], id(blocks[0][0].extent)
             rows = shared.part(key, partial(SparseRows.in_block, *blocks[0]))

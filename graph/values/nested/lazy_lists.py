@@ -68,7 +68,7 @@ class LazyLists(ListVector):
         return 2
 
     def _open(self) -> ListVector:
-        """Build all lists. Each maker is called once, even if a sort has scattered its rows."""
+        """Build all lists, with one batched call of each distinct function in ``_makers``."""
         if self._opened is None:
             makers, owners = distinct_objects(self._makers)
             order, ends = owners.argsort(kind="stable"), np.bincount(owners).cumsum().tolist()

@@ -84,7 +84,7 @@ class Proxy:
 
 
 def _listen(digits: int) -> socket.socket:
-    """A listener on a free port of so many digits."""
+    """A listener on a free port with the given number of digits."""
     while True:
         listener = socket.create_server(("127.0.0.1", 0))
         if len(str(listener.getsockname()[1])) == digits:

@@ -46,7 +46,7 @@ from tests.simulation.world import US, SimulationFailure
 __all__ = ["SEEDS", "run_with_groups"]
 
 EPISODES = 3
-SEEDS = -(-len(CASES) // EPISODES)  # so many have all cases
+SEEDS = -(-len(CASES) // EPISODES)  # enough seeds to cover all cases
 _PATIENCE_SECONDS = 15
 _FAILURES = BoltFailure, GatewayLost
 _EXPECTED = re.compile(r"\.TransientError\.|NotALeader|TransactionTimedOut")

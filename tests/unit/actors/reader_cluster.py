@@ -206,7 +206,7 @@ class ClientTransaction:
 
 
 class ReaderCluster(LittleCluster):
-    """Servers with so many ``readers`` each, on machines of their own with so many ``cores``."""
+    """Servers on separate machines, each with the given numbers of ``readers`` and ``cores``."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-// The frame of the page: views by the address behind "#", who is logged in, and what went wrong.
+// The frame of the page. It selects a view by the URL fragment, and shows the user and any errors.
 
 import { ChangesView } from "./changes/changes_view.js";
 import { chosen, logOut, QueryFailed, ServerLost } from "./client/api.js";
@@ -51,7 +51,7 @@ function newViews(query = new QueryView()) {
   );
 }
 
-/** Say what went wrong (null: nothing); if this server is gone, where else this page is. */
+/** Shows an error, or clears it for null. If this server is down, links to the other servers. */
 function tell(error) {
   notice.hidden = !error;
   if (!error) return;

@@ -57,7 +57,7 @@ _WAITED_WORK_MAX = 1 << 16
 # An enumeration counts as exploding, and tries to prune, after ``_MANY_TRAILS`` trails plus another
 # ``_MANY_TRAILS`` for every ``_MANY_ROWS`` input rows.
 _MANY_TRAILS, _MANY_ROWS = 1 << 13, 512
-# When an output chunk is sized, this number of relationships in a trail counts as one extra row.
+# When an output chunk is sized, this many relationships in a trail count as one extra row.
 _STEPS_PER_ROW = 128
 # The enumeration switches to plain Python after ``_NARROW_BLOCKS`` consecutive levels with at most
 # ``_NARROW_TRAILS_MAX`` trails each. Switching copies the trails, so it waits one more level for

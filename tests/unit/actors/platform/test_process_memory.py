@@ -51,7 +51,7 @@ def test_the_pages_of_a_freed_array_are_used_again() -> None:
     done = subprocess.run(
         with_jemalloc(command, JEMALLOC_SO), capture_output=True, timeout=120, check=True
     )
-    assert float(done.stdout) < 10, "of 20 arrays, so many got new pages"
+    assert float(done.stdout) < 10, "too many of the 20 arrays got new pages"
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has transparent huge pages")

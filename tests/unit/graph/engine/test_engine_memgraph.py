@@ -1,4 +1,4 @@
-"""What Memgraph has around queries: hints, limits, and commits after so many rows."""
+"""What Memgraph has around queries: hints, limits, and periodic commits."""
 
 from __future__ import annotations
 

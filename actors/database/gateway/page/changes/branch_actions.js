@@ -1,4 +1,4 @@
-// The conflicts of a branch, and the buttons that merge, reset and drop it after a question.
+// The conflicts of a branch, and the buttons that merge, reset and drop it after a confirmation.
 
 import { ask, ON_SYSTEM, readAll } from "../client/api.js";
 import { choose, parentOf, refreshDatabases, reopen } from "../client/databases.js";
@@ -11,7 +11,7 @@ import { valueView } from "../common/value_view.js";
 const CONFLICTS = `SHOW BRANCH CONFLICTS $name
 YIELD entity, id, labels, name, reason, kind, key, base, parent, branch`;
 
-/** What stands in the way of a merge. `key` and `values` (base, parent, branch) are typed. */
+/** The conflicts that prevent a merge. `key` and `values` (base, parent, branch) are typed. */
 export async function conflictsOf(branch) {
   return (await readAll(CONFLICTS, { name: branch }, ON_SYSTEM)).map((row) => {
     const [entity, id, labels, name, reason, kind] = row.map(plain);
@@ -31,7 +31,7 @@ export function conflictsCard(conflicts, total, branch) {
   return tableCard(part + counted(total, "conflict"), heads, conflicts.map(cells));
 }
 
-/** What becomes of each kind of conflict if `side` wins, as sentences. */
+/** Sentences that explain how each kind of conflict is resolved if `side` wins. */
 function outcomes(conflicts, side, parent) {
   const [winner, loser] = side === "BRANCH" ? ["the branch", parent] : [parent, "the branch"];
   const deletion = (deleter) =>

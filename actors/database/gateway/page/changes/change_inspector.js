@@ -1,10 +1,10 @@
-// What stands beside the graph of a branch's changes: a legend, and an entity's old and new values.
+// The side panel for a branch's changes: a legend, and an entity's old and new values.
 
 import { h } from "../common/dom.js";
 import { valueView } from "../common/value_view.js";
 import { CHANGE_STYLES } from "../picture/label_styles.js";
 
-/** The name of a change, behind a ring with the sign and the line that the picture has for it. */
+/** A legend entry: the ring and sign that mark this kind of change, followed by its name. */
 export function changeName(change) {
   const { sign, colour, border } = CHANGE_STYLES[change];
   const ring = h("i", { class: "ring", "aria-hidden": "true" }, sign);

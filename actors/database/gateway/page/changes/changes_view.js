@@ -18,7 +18,7 @@ const OF_KIND = `${DIFF} WHERE change = $change AND entity = $entity ${ROW} LIMI
 const WITH_IDS = `${DIFF} WHERE entity = $entity AND id IN $ids ${ROW}`;
 const NODES = "MATCH (n) WHERE id(n) IN $ids RETURN id(n), n";
 const SCHEMA = `${DIFF} WHERE id IS NULL RETURN change, entity, coalesce(after, before) AS state`;
-// A relationship brings up to two nodes, and a small window has room for 100.
+// Each changed relationship adds up to two nodes, and a small window has room for 100 nodes.
 const changesAtFirst = () => (innerWidth * innerHeight < 600_000 ? 50 : 100);
 const TABLE_ROWS_MAX = 500;
 
@@ -91,7 +91,7 @@ export class ChangesView {
     return [panel.element, table];
   }
 
-  /** So many changes of each kind, and the ends of their relationships, as typed values. */
+  /** Reads a limited number of changes of each kind, and their relationships' end nodes. */
   async #entities(limits) {
     const read = (statement, parameters) => readAll(statement, parameters, this.#source);
     const withIds = (entity, ids) => (ids.length ? read(WITH_IDS, { entity, ids }) : []);

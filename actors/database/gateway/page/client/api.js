@@ -1,7 +1,7 @@
 // Queries by Neo4j's HTTP Query API, at the server that this page came from.
 //
-// Rows come as typed JSON, one to a line, and are read only as far as somebody wants them: the
-// server stops when its client does.
+// Rows come as typed JSON, one to a line, and are read on demand. The server pauses a query while
+// the page does not read its rows.
 
 import { plain, toTyped } from "./values.js";
 
@@ -112,7 +112,7 @@ export async function ask(statement, parameters = {}, options = {}) {
   );
 }
 
-/** Returns a function that awaits an answer, and gives null if a later one has overtaken it. */
+/** Returns a function that awaits an answer, and gives null if it was called again meanwhile. */
 export function inOrder() {
   let asked = 0;
   let answered = 0;
@@ -125,7 +125,7 @@ export function inOrder() {
   };
 }
 
-/** The numbers of this server's gateway, by name and labels. */
+/** The Prometheus metrics of this server's gateway, by name and labels. */
 export async function metrics() {
   const answer = await send("/metrics", {});
   const text = answer.ok ? await answer.text() : "";

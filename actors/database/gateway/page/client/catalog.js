@@ -1,4 +1,5 @@
-// The names that the database has, for completion, for the sidebar and for the choice of colours.
+// The database's labels, types and property keys, for completion, for the sidebar and for the
+// choice of colours.
 
 import { ask, chosen, inOrder } from "./api.js";
 
@@ -19,7 +20,7 @@ const unlessOvertaken = inOrder();
 export async function refreshCatalog() {
   const { database } = chosen;
   if (database !== described) {
-    Object.assign(catalog, EMPTY); // so that a failure leaves no names of the database before
+    Object.assign(catalog, EMPTY); // so that a failure leaves no names of the previous database
     described = database;
   }
   if (database === "system") return; // it has no graph

@@ -1,4 +1,4 @@
-// Cypher as far as an editor needs it: words to colour, and where statements end.
+// A minimal Cypher lexer for the editor: it highlights syntax, and splits a text into statements.
 
 export const KEYWORDS =
   `ALL AND ANY AS ASC ASCENDING BY CALL CASE CONSTRAINT CONTAINS CREATE CSV DELETE DESC
@@ -24,7 +24,7 @@ const PIECES = new RegExp(
   "gu",
 );
 
-/** The text in pieces: {kind, text, start}. Together they are the text. */
+/** Splits a text into tokens, {kind, text, start}, which cover it without gaps. */
 export function pieces(query) {
   const found = [];
   for (const match of query.matchAll(PIECES)) {
@@ -77,7 +77,7 @@ export function databaseOf(statement) {
   return quotedName ?? name;
 }
 
-/** A name as Cypher writes it. */
+/** Escapes a name as a Cypher identifier. */
 export function quoted(name) {
   if (/^[\p{L}_][\p{L}\d_]*$/u.test(name)) return name;
   // Between backquotes, too, Cypher reads \u0041 as a letter.

@@ -1,12 +1,12 @@
 // Which database or branch the page shows, and the list in the header with which the user chooses another.
 //
-// The choice stands in the page's address as ?db=name, so it survives a reload and can be sent on.
+// The choice is kept in the URL as ?db=name, so it survives a reload and can be shared.
 
 import { askForName } from "../common/dialogs.js";
 import { fill, h } from "../common/dom.js";
 import { ask, chosen, inOrder, ON_SYSTEM, QueryFailed } from "./api.js";
 
-// A longer list is of no use to a person, who can name any database with :use.
+// The maximum length of the list. The command :use reaches the databases that it omits.
 const LISTED_MAX = 500;
 const NAMES = `SHOW DATABASES YIELD name, type WHERE type <> 'system'
 RETURN DISTINCT name ORDER BY name LIMIT ${LISTED_MAX + 1}`;
@@ -24,7 +24,10 @@ let listed = [];
 let branches = [];
 const unlessOvertaken = inOrder();
 
-/** Whether this is the name of a branch, such as neo4j@trial. That of a past state has a colon. */
+/**
+ * Whether this is the name of a branch, such as neo4j@trial. Names of past states also have an @,
+ * but contain a colon.
+ */
 export const isBranch = (name) => /@[^:]*$/.test(name);
 
 /** The database that a branch or a past state belongs to. */
@@ -48,12 +51,12 @@ async function create() {
   });
 }
 
-/** Has all views show the chosen database anew. */
+/** Makes all views reload the chosen database. */
 export const reopen = () => {
   choice.dispatchEvent(new Event("change"));
 };
 
-/** Chooses the database in the page's address if the user has it, and else one that they have. */
+/** Chooses the database in the URL if the user can access it, and otherwise an accessible one. */
 export async function chooseAtFirst() {
   const wanted = new URLSearchParams(location.search).get("db");
   await refreshDatabases();

@@ -12,10 +12,10 @@ export const session = {
   mayWrite: false,
   isAdministrator: false,
   privileges: null, // the rows of SHOW USER PRIVILEGES; null without users, or if they are unknown
-  servers: [], // addresses at which this page is, too
+  servers: [], // the URLs of this page on the cluster's servers
 };
 
-/** Find out who we are. False: somebody must log in first. */
+/** Loads the current user. Returns false if a login is required first. */
 export async function recognise() {
   let user;
   try {
@@ -40,7 +40,7 @@ export async function recognise() {
   return true;
 }
 
-/** Whether to offer a change of this property. In doubt it is offered, for the server decides. */
+/** Whether to offer a change of this property. True if in doubt: the server checks it anyway. */
 export function maySet(database, { labels, type }, key) {
   const [parent, branch] = database.split("@");
   if (database.includes(":")) return false; // a past state
@@ -61,7 +61,7 @@ export function maySet(database, { labels, type }, key) {
   );
 }
 
-/** Remember where else this page can be opened; whoever may not know goes without. */
+/** Remembers the other servers' URLs, if the user has the right to list them. */
 export async function findServers() {
   const rows = await ask("SHOW DATABASE system YIELD address", {}, ON_SYSTEM).catch(() => []);
   session.servers = [...new Set(rows.map((row) => row.address).filter(Boolean))];

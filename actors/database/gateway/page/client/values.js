@@ -44,7 +44,7 @@ export function toTyped(value) {
   return typeof value === "number" ? { $type: "Integer", _value: String(value) } : value;
 }
 
-/** Whether a text is a whole number that Cypher has room for. */
+/** Whether a string is an integer that fits in 64 bits. */
 export const isInteger = (line) =>
   /^-?\d+$/.test(line) && BigInt.asIntN(64, BigInt(line)) === BigInt(line);
 

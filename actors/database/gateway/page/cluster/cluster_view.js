@@ -1,4 +1,4 @@
-// How the servers are, and which queries run. Asked again every few seconds while it is looked at.
+// The view of the servers' health and running queries. It polls every few seconds while visible.
 
 import { ask, metrics, ON_SYSTEM, QueryFailed } from "../client/api.js";
 import { pageAt, session } from "../client/session.js";
@@ -21,7 +21,7 @@ export class ClusterView {
   #eventSorting = {};
   #queries = null; // how many this server had answered, and when
 
-  /** `tell(error)` hears of failures, and null when they are over. */
+  /** `tell` is called with each error, and with null once requests succeed again. */
   constructor(tell) {
     this.tell = tell;
     this.summary = h("p", { role: "status" });
@@ -67,7 +67,7 @@ export class ClusterView {
       .filter((group) => group.refusal)
       .map((group) => (group.title ? `${group.title}: ` : "") + group.refusal)
       .join(" ");
-    // An alert is read aloud whenever its text is set.
+    // Screen readers announce an alert whenever its text is set.
     if (this.refusal.textContent !== refusal) {
       const whole = (word) => (word.startsWith("--") ? h("span", { class: "short" }, word) : word);
       fill(this.refusal, refusal.split(/(--\w+)/).map(whole));
@@ -159,7 +159,7 @@ async function listGroups() {
 
 async function describedGroup({ group, servers, leader, databases, status }) {
   const where = { database: `system@${group}` };
-  // Those two count in one database, and this one has no graph.
+  // The node and relationship counts are left out: they refer to `system`, which has no graph.
   const storage = ask("SHOW STORAGE INFO", {}, where).then((rows) =>
     rows.filter((row) => !["vertex_count", "edge_count"].includes(row.item)),
   );
@@ -201,7 +201,10 @@ function cardsOf(group) {
   return [h("div", { class: "group-head" }, h("h2", {}, group.title), text), ...cards];
 }
 
-/** What the leader says of the servers; without one, or the right to ask, what this gateway knows. */
+/**
+ * The servers' states according to the leader. Falls back to this gateway's view if there is no
+ * leader, or if the user may not list servers.
+ */
 async function listServers() {
   try {
     return await ask("SHOW SERVERS", {}, ON_SYSTEM);
@@ -217,7 +220,7 @@ async function listServers() {
   }));
 }
 
-/** Without the right to ask the leader, nobody tells us the numbers of servers. */
+/** Names a server by its id, or by its address for a user who may not list the servers. */
 const nameOf = ({ id, bolt_address: address }) => (id ? `Server ${id}` : (address ?? "A server"));
 
 /** How much memory a server uses, with a bar if it has a limit. The bar is red if `isShort`. */

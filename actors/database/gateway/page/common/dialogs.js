@@ -2,7 +2,10 @@
 
 import { button, h } from "./dom.js";
 
-/** Shows a dialog, and resolves to whether `action` was pressed. It stays if `perform` fails. */
+/**
+ * Shows a dialog, and resolves to whether `action` was pressed. The dialog stays open if `perform`
+ * fails.
+ */
 export function askToPerform(title, content, action, perform = () => {}) {
   const failure = h("p", { class: "error", role: "alert" });
   const accept = h("button", { class: "primary" }, action);

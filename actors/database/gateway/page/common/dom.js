@@ -1,5 +1,5 @@
-// Making elements. Text is always text: nothing here reads markup, so what is stored in the
-// database cannot become a part of the page.
+// Helpers that create DOM elements. None of them parses markup, so values from the database cannot
+// inject HTML.
 
 /**
  * An element. `properties`: attributes by name, and functions for events ("onclick").

@@ -6,10 +6,10 @@ import { button, fill, h } from "./dom.js";
 import { valueView } from "./value_view.js";
 
 const ROWS_AT_ONCE = 100;
-// The cells of a row share so many characters, so that the row takes a few lines.
+// The number of characters that a row's cells show in total, which keeps a row to a few lines.
 const CHARACTERS_OF_ROW = 500;
 const CHARACTERS_OF_CELL_MIN = 110;
-// So many rows are read to be sorted in the browser.
+// The maximum number of rows that are fetched for sorting in the browser.
 const SORTED_ROWS_MAX = 100_000;
 
 const collator = new Intl.Collator();

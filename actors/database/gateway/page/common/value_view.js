@@ -1,4 +1,4 @@
-// A value for the eye: written as in Cypher and coloured by its type, so that the text "1" and the
+// Displays a value as a Cypher literal, coloured by its type, so that the text "1" and the
 // number 1 differ. A long value is abbreviated, says so, and has a button that shows all of it.
 
 import { quoted } from "../client/cypher.js";
@@ -6,10 +6,10 @@ import { button, fill, h } from "./dom.js";
 
 const ABBREVIATED = { items: 12, firstItems: 3 };
 const WHOLE = { items: Infinity };
-// A value of at most so many characters stays on one line.
+// The length, in characters, up to which a value stays on one line.
 const SHORT_CHARACTERS = 28;
 
-/** The element for a typed value, which shows at most so many `characters` of it at first. */
+/** The element for a typed value. It starts abbreviated if it is longer than `characters`. */
 export function valueView(typed, characters = 300) {
   const parts = [];
   let [length, isCut] = [0, false];

@@ -1,7 +1,7 @@
 // Compares words whatever their case and accents: here by folding both sides, and in the database
 // by a regular expression that has all letters that fold to the typed ones.
 
-// Unicode does not take these letters apart.
+// These letters have no Unicode decomposition.
 const PLAIN = {
   ø: "o",
   ł: "l",

@@ -9,12 +9,13 @@ import { isInteger, shorten, text } from "../client/values.js";
 import { askToPerform } from "../common/dialogs.js";
 import { h } from "../common/dom.js";
 
-// A list or a map gets a field for each item, up to so many.
+// The maximum size of an editable list or map. Each item gets an input field.
 const ITEMS_MAX = 30;
 const hasOffset = (line) => /:.*(Z|[+-]\d\d:\d\d(:\d\d)?)$/.test(line);
 const isFloat = (line) =>
   /^(NaN|-?Infinity)$/.test(line) || (/^[\d.e+-]+$/i.test(line) && Number.isFinite(Number(line)));
-// The server reads the other types, and says what is wrong. It would take a missing zone for UTC.
+// The server validates the other types. Time zones are checked here, because the server would read
+// a missing zone as UTC.
 const FORMS = {
   Integer: [isInteger, "a whole number of 64 bits, such as 42"],
   Float: [isFloat, "a number, such as 4.2"],
@@ -59,7 +60,7 @@ function fieldsOf(name, { $type, _value }) {
   input.value = String(_value);
   const content = () => {
     if ($type === "Boolean") return input.value === "true";
-    // A text area turns the line ends of Windows into plain ones.
+    // A text area converts CRLF line endings to LF.
     if ($type === "String")
       return _value.includes("\r\n") ? input.value.replaceAll("\n", "\r\n") : input.value;
     const [isValid, form] = FORMS[$type] ?? [];

@@ -1,4 +1,4 @@
-// A picture that can ask its database: it finds nodes, expands them, looks for paths, and corrects
+// A picture that queries its database: it finds nodes, expands them, looks for paths, and corrects
 // values. Whatever adds to the picture is a step of the model, with the statements that it ran.
 
 import { ask, readAll } from "../client/api.js";
@@ -23,10 +23,10 @@ const PATHS_MAX = 50;
 const STEP_SECONDS_MAX = 60;
 
 export class Explorer extends GraphPanel {
-  #source; // its database, for the user may choose another one meanwhile
+  #source; // the query options, with a fixed database: the user may switch to another one
   #others = { limit: OTHER_LINKS_AT_FIRST, left: 0 }; // `left`: how many were not fetched
   #pathWay = { type: "", direction: "out" };
-  #ways = null; // the chosen node's list, so that its neighbours are counted once
+  #ways = null; // the chosen node's "Expand" list, cached so that neighbours are counted once
 
   /**
    * @param {string} database

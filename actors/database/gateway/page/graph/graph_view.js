@@ -11,7 +11,7 @@ import { Sample } from "./sample.js";
 const WHOLE = ["MATCH (n) RETURN n LIMIT $nodes", "MATCH ()-[r]->() RETURN r LIMIT $links"];
 // A graph up to this size is drawn whole.
 const SMALL = { nodes: 300, links: 3_000 };
-// Else the first picture gives each node this area of the window, so that captions are readable.
+// A larger graph is sampled. Each node gets this area of the window, so that captions are readable.
 const PIXELS_PER_NODE = 20_000;
 
 export class GraphView {

@@ -1,4 +1,4 @@
-// Finds the nodes of a database by words, in stages from the cheapest to the dearest:
+// Finds the nodes of a database by words, in stages from the cheapest to the most expensive:
 //
 // 1. Indexes: whole values and their beginnings, and parts of values in text indexes.
 // 2. Whole values of any property. The engine compares these by their codes, without reading texts.
@@ -19,7 +19,7 @@ const SCANNED_FREELY_NODES_MAX = 100_000;
 const KEYS_MAX = 100;
 const INDEXES_MAX = 50;
 const SECONDS_MAX = 30;
-const ACCENT = "[\u0300-\u036f]"; // one that is stored apart from its letter
+const ACCENT = "[\u0300-\u036f]"; // a combining accent
 const KEY_NAME = /(id|key|code)$/i;
 const INDEXES = `SHOW INDEXES YIELD name, type, entityType, state, labelsOrTypes, properties, owningConstraint
 WHERE entityType = 'NODE' AND state = 'ONLINE' AND type IN ['RANGE', 'TEXT', 'FULLTEXT']`;
@@ -143,7 +143,8 @@ function parametersOf(typed, words, { indexes }) {
       .map((word) => (isLiteral(word) ? `+${word}*` : `+/${patternOf(word)}.*/`))
       .join(" "),
     whole: words.map(exact).join("[\\s,]+"),
-    // The server times each match of a pattern with many repeats, which costs more than the match.
+    // The server runs a regular expression with many quantifiers under a timeout, and that overhead
+    // exceeds the cost of matching.
     ...numbered("rough", (word) => `(?:${patternOf(word)}|${ACCENT})`),
     ...numbered("within", exact),
     ...numbered("begins", (word) => `(?<!\\p{L})${exact(word)}`),

@@ -1,4 +1,5 @@
-// What offers and explains the steps of an exploration: ways to expand, paths, and their Cypher.
+// The controls and reports for the steps of an exploration: ways to expand, paths, and their
+// Cypher.
 
 import { choose } from "../client/databases.js";
 import { counted } from "../client/values.js";

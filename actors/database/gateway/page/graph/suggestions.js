@@ -6,7 +6,7 @@ import { wordsOf } from "../common/words.js";
 import { captionOf, decidingLabel, styleOf, swatch } from "../picture/label_styles.js";
 import { FOUND_MAX, search, searchable } from "./search.js";
 
-const PAUSE_MS = 200; // of the typing, after which the search begins
+const PAUSE_MS = 200; // the search begins after this pause in typing
 
 let lists = 0;
 
@@ -156,7 +156,7 @@ export class Suggestions {
   }
 }
 
-/** A node's caption and label, and the value that fits if the caption is another. */
+/** A node's caption and label, and the matching value if that is not the caption. */
 function described(match) {
   const label = decidingLabel(match.labels);
   const caption = captionOf(match, styleOf(label).captionKey);

@@ -29,7 +29,8 @@ export function* byCoordinates(nodes, _links, width, height) {
   const points = nodes.map(coordinatesOf);
   const [across, down] = ["x", "y"].map((axis) => range(points.filter(Boolean), axis));
   const cell = 2 * largestRadius(nodes) + 12;
-  // With much room between nodes, few have to leave their true places. A few keep their captions.
+  // A larger map displaces fewer overlapping nodes. With few nodes, the map stays small enough for
+  // readable captions.
   const zoom = Math.max(
     (nodes.length > 300 ? 5 : 2.5) * cell * Math.sqrt(nodes.length / (width * height)),
     1,

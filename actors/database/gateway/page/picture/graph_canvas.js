@@ -121,7 +121,7 @@ export class GraphCanvas {
     this.canvas.toBlob((blob) => download("graph.png", blob));
   }
 
-  /** What stands out: what a search has found, paths, or the chosen node and its neighbours. */
+  /** The entities to highlight: search results, paths, or the chosen node and its neighbours. */
   #marked() {
     if (this.found || !this.chosen?.labels) return this.found ?? this.paths;
     if (this.origin) return null; // any node may be chosen next

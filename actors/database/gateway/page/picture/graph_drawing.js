@@ -8,7 +8,7 @@ import { CHANGE_STYLES } from "./label_styles.js";
 import { Grid, gapBetween, halfWidth } from "./layout.js";
 
 const TYPE_FONT_PX = 10;
-// A type that more relationships in sight have would hide the picture, and is not written.
+// A type is not written if more visible relationships than this have it: text would hide the graph.
 const LINKS_OF_TYPE_MAX = 60;
 const FADED = 0.15;
 const SHORTCUT_ALPHA = 0.2;
@@ -186,7 +186,7 @@ function drawTypes(context, curves, shapes) {
     const { type, change } = curve.link;
     const words = change ? `${CHANGE_STYLES[change].sign} ${type}` : type;
     const width = context.measureText(words).width;
-    // The text is taken as a row of dots.
+    // For collision tests, the text is approximated by a row of points.
     const count = Math.ceil(width / 8);
     const dotsAround = ({ x, y }) =>
       Array.from({ length: count + 1 }, (_, index) => {

@@ -1,4 +1,4 @@
-// What stands beside a graph: its labels and types, the style of a label, and the properties of
+// The side panel of a graph: its labels and types, the style of a label, and the properties of
 // the chosen node or relationship.
 
 import { button, h } from "../common/dom.js";

@@ -1,6 +1,6 @@
 // The nodes and relationships that a picture was given, and which of them it draws.
 //
-// The user's steps lie on top of what was given. The picture is computed from both, so a step is
+// The user's steps are applied to the initial data. The picture is computed from both, so a step is
 // undone by taking it off the list.
 
 import { text } from "../client/values.js";
@@ -18,7 +18,7 @@ import {
 } from "./label_styles.js";
 import { colourBy, sizeBy } from "./property_styles.js";
 
-// With more, arranging and painting take many seconds.
+// The size limits of a picture. Beyond them, arranging and painting take many seconds.
 export const NODES_MAX = 5_000;
 export const LINKS_MAX = 100_000;
 

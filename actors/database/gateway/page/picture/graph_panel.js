@@ -15,7 +15,7 @@ export class GraphPanel {
   #styledLabel = null; // the label whose style is being chosen
   #work = Promise.resolve(); // changes of the graph run one after another
   #failure = "";
-  #arrangingStep; // the model's, when the picture was last drawn
+  #arrangingStep; // the value of `model.arrangingStep` when the picture was last drawn
 
   /**
    * `remainder(model)` returns what the owner has not given to the panel, as {text, load}, or
@@ -128,7 +128,7 @@ export class GraphPanel {
     this.show({ keepPlaces: this.picture.isPinned || sizes() === before });
   }
 
-  /** Runs `work`, which changes the model, and draws. A failure stands above the picture. */
+  /** Runs `work`, which changes the model, and draws. An error is shown above the picture. */
   change(work, { keepPlaces = true } = {}) {
     this.#work = this.#work.then(async () => {
       this.element.setAttribute("aria-busy", "true");
@@ -161,7 +161,7 @@ export class GraphPanel {
     return [];
   }
 
-  /** What stands beside the picture while nothing is chosen. @returns {unknown[]} */
+  /** The contents of the side panel while nothing is chosen. @returns {unknown[]} */
   describeAll() {
     if (this.isDiff) return changeOverview(this.model);
     const editStyle = (label) => this.#editStyle(label);

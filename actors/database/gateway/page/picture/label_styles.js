@@ -5,7 +5,7 @@ import { shorten, text } from "../client/values.js";
 import { h } from "../common/dom.js";
 import { loadList, storeList } from "../common/storage.js";
 
-// Each of these carries white text, on light and on dark pages.
+// White text is legible on each of these colours, in both themes.
 export const COLOURS = {
   indigo: "#5b5bd6",
   orange: "#c4531d",
@@ -18,7 +18,7 @@ export const COLOURS = {
   purple: "#8a45b5",
   grey: "#66728c",
 };
-// The lines of a picture with a few relationship types, so that a type needs no room to be told.
+// The line colours for a picture with few relationship types. They identify a type without text.
 export const TYPE_COLOURS = ["#8489a1", "#d19a1f", "#3d9bd6", "#d970a8", "#5fae52", "#a67be0"];
 // How a branch's changes are drawn. Signs and lines tell them apart without their colours.
 export const CHANGE_STYLES = {
@@ -28,7 +28,7 @@ export const CHANGE_STYLES = {
   conflict: { sign: "!", colour: COLOURS.purple, border: "solid", dashes: [] },
   unchanged: { sign: "", colour: COLOURS.grey, border: "solid", dashes: [] },
 };
-// The radius of a node with so many relationships in the picture.
+// For each size option, a node's radius as a function of its degree in the picture.
 export const SIZES = {
   small: () => 20,
   medium: () => 30,

@@ -24,14 +24,14 @@ function scaleOf(nodes, key) {
   return { low, high, share: (node) => (numberOf(node, key) - low) / (high - low || 1) };
 }
 
-/** Lets the area of each node follow a number. A node without it is small. */
+/** Scales each node's area by a numeric property. A node without the property is small. */
 export function sizeBy(nodes, key) {
   const { share } = scaleOf(nodes, key);
   const range = RADIUS_MAX ** 2 - RADIUS_MIN ** 2;
   for (const node of nodes) node.radius = Math.sqrt(RADIUS_MIN ** 2 + range * (share(node) || 0));
 }
 
-/** Whether a property looks like an amount. Integers that often repeat rather name groups. */
+/** Whether a property looks like an amount. Integers that often repeat count as categories. */
 export function suitsScale(nodes, key) {
   const having = nodes.filter((node) => !Number.isNaN(numberOf(node, key)));
   const distinct = new Set(having.map((node) => numberOf(node, key))).size;

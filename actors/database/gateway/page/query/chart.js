@@ -16,7 +16,9 @@ const KINDS = { number: /^(Integer|Float)$/, time: /Date|Time/, category: /^(Str
 
 /** @typedef {{axis: number | undefined, categories: number[], measures: number[]}} Columns */
 
-/** Which columns play which part; null if these rows make no chart. @returns {Columns | null} */
+/**
+ * Assigns the columns their roles; null if the rows cannot be charted. @returns {Columns | null}
+ */
 export function chartColumns({ fields, rows }) {
   const kinds = fields.map((_, column) => {
     const types = rows.map((row) => row[column].$type).filter((type) => type !== "Null");

@@ -78,7 +78,8 @@ async function parameters(text, state, signal) {
     const [[map]] = await readAll(`RETURN ${asMap(text)} AS map`, state.parameters, { signal });
     if (map.$type !== "Map")
       throw new Error("Write :param name => value, or :param {name: value}.");
-    // The server refuses nodes and the like as parameters: now, and not with each later query.
+    // The server refuses nodes and the like as parameters. Test that now, or every later query
+    // would fail.
     await readAll("RETURN 1", map._value, { signal });
     state.parameters = { ...state.parameters, ...map._value };
   }

@@ -1,4 +1,4 @@
-// A text area for Cypher. Behind it lies the same text in colours; the text area itself is clear.
+// A text area for Cypher. It is transparent, and lies over a highlighted copy of its text.
 
 import { pieces } from "../client/cypher.js";
 import { h } from "../common/dom.js";
@@ -7,13 +7,13 @@ import { complete } from "./completion.js";
 import { findMistake } from "./mistakes.js";
 
 const HISTORY_MAX = 200;
-const PAUSE_MS = 500; // of the typing, after which the text is checked
+const PAUSE_MS = 500; // the text is checked after this pause in typing
 
 export class Editor {
   #offers = [];
   #start = 0;
   #picked = 0;
-  #typing = new AbortController(); // ends what was begun for an earlier text
+  #typing = new AbortController(); // cancels pending work when the text changes
   #history = loadList("history", (query) => typeof query === "string");
   #place = this.#history.length;
 
@@ -83,7 +83,7 @@ export class Editor {
     return [...this.#history].reverse();
   }
 
-  /** Takes away what was said of the text before, and returns a signal for the next change. */
+  /** Clears the previous diagnostics, and returns a signal that aborts at the next edit. */
   #changed() {
     this.#typing.abort();
     this.#typing = new AbortController();

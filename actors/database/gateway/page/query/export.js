@@ -3,7 +3,7 @@
 import { plain, text } from "../client/values.js";
 import { download } from "../common/dom.js";
 
-// More would not fit into the browser's memory.
+// A larger export would not fit into the browser's memory.
 const ROWS_MAX = 1_000_000;
 // A spreadsheet takes such a text for a formula, and would run it.
 const FORMULA = /^[=+\-@\t\r]/;

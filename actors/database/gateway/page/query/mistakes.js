@@ -10,7 +10,7 @@ const PREFIX = "EXPLAIN ";
 // Commands have no plan. They are not sent, because one may hold a password, and is audited.
 const COMMAND =
   /^(:|(ALTER|BACKUP|DENY|DROP|GRANT|RENAME|RESET|RESTORE|REVOKE|SHOW|TERMINATE|USE\s+DATABASE)\b|(CREATE|MERGE)\s+(?!\w*\s*[=(]))|password/i;
-// These only say that the user has not finished.
+// These errors only mean that the user has not finished typing.
 const UNFINISHED = /^(Unexpected end of input|Query cannot conclude)|is not closed/;
 
 /** The index in the editor's text of a place in a statement, which the server gives in characters. */

@@ -19,7 +19,7 @@ import { Sidebar } from "./sidebar.js";
 // Older frames are removed, because each holds its rows in memory.
 const FRAMES_MAX = 20;
 const PROFILED_ROWS_MAX = 100_000;
-// Memgraph's statement lasts as long as its connection, and each request has one of its own.
+// Memgraph's USE DATABASE applies to one connection, but each HTTP request has a new connection.
 const USE_DATABASE = /^USE\s+DATABASE\s+(\S+)$/i;
 
 export class QueryView {
@@ -199,7 +199,7 @@ export class QueryView {
 
   async #execute(statement, database, runSignal) {
     this.#closeResult();
-    // Neo4j Browser wants :auto before a statement that commits by itself. Here all do.
+    // Neo4j Browser needs :auto before an autocommit statement. Here every statement is autocommit.
     const text = statement.text.replace(/^:auto\b/i, "     ").replace(USE_DATABASE, ":use $1");
     if (text.startsWith(":")) return runCommand(text, this.#state, runSignal);
     const { parameters } = this.#state;

@@ -10,7 +10,7 @@ import { inform } from "../common/dialogs.js";
 import { button, h } from "../common/dom.js";
 
 const PREFIX = "#query?";
-// The browser's storage holds about as much.
+// This limit is about the capacity of the browser's local storage.
 const FILE_BYTES_MAX = 5_000_000;
 
 /** @typedef {{name: string, query: string}} Saved */
@@ -68,7 +68,8 @@ export const isSaved = (saved) =>
   typeof saved?.name === "string" && typeof saved.query === "string";
 
 /**
- * The saved queries with those of a file. Another query with a name that is taken gets a number.
+ * Merges a file's queries into the saved ones. If two queries share a name, the new one is
+ * numbered.
  * @param {Saved[]} saved
  * @param {File} file
  */

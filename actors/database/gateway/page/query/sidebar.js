@@ -1,4 +1,4 @@
-// What stands beside the editor: the database's labels, types and property keys, and saved queries.
+// The editor's sidebar: the database's labels, types and property keys, and saved queries.
 
 import { catalog } from "../client/catalog.js";
 import { labelQuery, quoted, typeQuery } from "../client/cypher.js";
@@ -8,7 +8,7 @@ import { loadList, storeList } from "../common/storage.js";
 import { swatch } from "../picture/label_styles.js";
 import { isSaved, withImported } from "./sharing.js";
 
-// A longer list shows so many entries, and a button for all.
+// The number of entries that a list shows at first. A button reveals the rest.
 const ENTRIES_AT_FIRST = 15;
 const roomy = matchMedia("(min-width: 1100px)");
 

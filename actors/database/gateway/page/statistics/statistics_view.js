@@ -51,7 +51,7 @@ export class StatisticsView {
 
   async shown() {
     const rows = await ask("SHOW QUERY STATISTICS", {}, ON_SYSTEM);
-    // The editor sends these while one types.
+    // The editor sends these statements while the user types.
     this.#rows = rows.filter((row) => !row.query?.startsWith("EXPLAIN "));
     this.#list();
   }

@@ -46,7 +46,7 @@ _SHARING_ROWS_MIN = 16
 # without a match. The short search pays only if it finds a match for every row, so it is skipped
 # for ``_NEAR_ROWS_MAX`` rows or more.
 _NEAR_HOPS, _NEAR_ROWS_MAX = 2, 4_096
-# If fewer than 1 in this number of the subgraph's nodes are valid path ends, the nodes from which
+# If the subgraph has more than this many nodes per valid path end, the nodes from which
 # no such end is reachable are removed first.
 _NODES_PER_END = 16
 # The relative cost of an enumerated path if the pattern continues after it. It is high because the

@@ -29,7 +29,7 @@ def followers(cluster: LittleCluster) -> list[Server]:
 
 
 def flood(cluster: LittleCluster, count: int, **fields: Any) -> list[int]:
-    """So many writes at once; their ids."""
+    """Send the given number of writes at once, and return their ids."""
     leader = cluster.leader()
     requests = [
         make_request(

@@ -52,7 +52,7 @@ def machines() -> Machines:
 
 
 def backup_of(nodes: int, changes: ChangeLog | None = None) -> tuple[bytes, bytes]:
-    """A backup file of a graph with so many nodes, and the graph's digest."""
+    """A backup file of a graph with the given number of nodes, and the graph's digest."""
     source = Machines(1)
     source.lead(1)
     source.done(source.write("CREATE INDEX FOR (n:Old) ON (n.x)"))

@@ -24,7 +24,7 @@ def properties(row, names):
 
 
 def ring(path: Path, rows: int, names: int):
-    """A ring of nodes, whose labels, types and keys are taken from so many names in turn."""
+    """A ring of nodes, whose labels, types and keys cycle through a given number of names."""
     lines = []
     for row in range(rows):
         values, name = properties(row, names), f"N{row % names}"
