@@ -503,7 +503,7 @@ def _database(element_ids: list[Any]) -> tuple[str, ...]:
 
 
 def _read_path(nodes: list[Node], relationships: list[list[Any]], indices: list[int]) -> Path:
-    """Decode a path. The sign of a relationship's index tells its start node from its end node."""
+    """Decode a path. The sign of a relationship's index gives its direction within the path."""
     try:
         walked = [nodes[0]]
         if len(indices) % 2 or any(place < 0 for place in indices[1::2]) or 0 in indices[::2]:

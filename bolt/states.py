@@ -51,7 +51,7 @@ __all__ = [
 
 
 class States(Enum):
-    """Where a connection stands. The value is the name in the specification."""
+    """The protocol states of a connection. Each value is the state's name in the specification."""
 
     # The specification's DISCONNECTED: no version has been agreed on yet.
     HANDSHAKE = "DISCONNECTED"

@@ -72,7 +72,7 @@ _ROWS_DEFAULT = 1_000
 
 @dataclass(frozen=True, slots=True)
 class PieceExecutable(Executable):
-    """The plan of one piece. ``nulls`` are the fields that are null after a failed batch."""
+    """The plan of a statement fragment. A failed batch sets the fields in ``nulls`` to null."""
 
     nulls: tuple[tuple[str, Kind], ...] = ()
 
@@ -218,7 +218,7 @@ class BatchedStatement:
         return restricted(root(), self._restrictions, writes=False)
 
     def _rows_of(self, shape: Shape, root: Root) -> _RowBatcher:
-        """Stream the rows of a read-only piece lazily, all from the snapshot ``root``."""
+        """Stream the rows of a read-only statement fragment, all from the snapshot ``root``."""
         executable = shape.fitting(root, RunValues(self._parameters, self._context.now))
         context = replace(self._context, root=root, cache={})
         execution = Execution(context, self._budget, self._argument, self._chunk_rows)

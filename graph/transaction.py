@@ -603,7 +603,7 @@ _PLAIN = (Kind.BOOL, Kind.INT, Kind.FLOAT, Kind.STRING)
 
 
 def _pieces(chunks: Iterator[Chunk], rows: list[int]) -> Iterator[Chunk]:
-    """Split chunks. ``rows[0]`` is the size of the next piece, and may change between pieces."""
+    """Split chunks into batches of ``rows[0]`` rows. The caller may change that size meanwhile."""
     for chunk in chunks:
         if chunk.length <= rows[0]:
             if chunk.length:

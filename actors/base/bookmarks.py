@@ -42,5 +42,5 @@ def joined(one: int, other: int) -> int:
 
 
 def place_of(number: int) -> tuple[int, int]:
-    """The group and the log index that the number in a bookmark stands for."""
+    """Decode a bookmark's number into its Raft group and its log index."""
     return divmod(number, INDEXES_PER_GROUP)

@@ -203,7 +203,7 @@ def _moment_ms(state: State) -> int:
 
 
 def handle_timeout_now(state: State, message: TimeoutNow) -> None:
-    """The leader wants this server to take over: stand at once, without a pre-vote."""
+    """The leader wants this server to take over: campaign at once, without a pre-vote."""
     if not follower.heard_leader(state, message.sender):
         return
     if (

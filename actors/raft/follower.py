@@ -172,7 +172,7 @@ def _reply_snapshot(state: State, mark: SnapshotMark, offset: int) -> None:
 
 
 def handle_snapshot_chunk(state: State, message: SnapshotChunk) -> None:
-    """Take the next piece of a snapshot that is ahead of this log; paper, figure 13."""
+    """Accept the next chunk of a snapshot that is ahead of this log; paper, figure 13."""
     if not heard_leader(state, message.sender):
         return
     mark = SnapshotMark(message.index, message.snapshot_term)

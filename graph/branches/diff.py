@@ -159,7 +159,7 @@ def pages(ids: IntArray) -> Iterator[IntArray]:
 
 
 def _light_pages(ids: IntArray, of_nodes: bool, *roots: Root) -> Iterator[IntArray]:
-    """The same as ``pages``, but pieces are shorter where entities have large values."""
+    """Split ids into batches, which are shorter where entities have large values."""
     while len(page := ids[:CHUNK_ROWS]):
         for root in roots:
             page = page[: root.rows_that_fit(page, of_nodes=of_nodes)]

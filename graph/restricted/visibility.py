@@ -31,11 +31,11 @@ __all__ = ["Visibility"]
 
 Test = Callable[[int], bool]
 
-# Above this number of labels in a rule, reading a node's labels is faster than testing for each.
+# Above this many labels in a rule, reading a node's labels is faster than testing for each.
 _TESTED_LABELS_MAX = 4
 # The maximum number of ids to check one by one, which is faster than calling NumPy.
 _FEW_IDS = 6
-# Above this number of types in a graph, an expansion reads all and filters out the denied ones.
+# Above this many types in a graph, an expansion reads all and filters out the denied ones.
 _LISTED_TYPES_MAX = 64
 
 

@@ -257,7 +257,7 @@ def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
 T = TypeVar("T")
 _Form = tuple[str, str, tuple[str, ...], tuple[str, ...]]
 
-# Up to this number of indexes or constraints, trying each is faster than reading a node's labels.
+# Up to this many indexes or constraints, trying each is faster than reading a node's labels.
 _FEW_RULES = 6
 
 

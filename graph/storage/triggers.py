@@ -220,11 +220,11 @@ class Triggers:
         return Triggers(by_name)
 
     def parts(self) -> Iterator[bytes]:
-        """Yield pieces of bytes, from which ``with_part`` builds the triggers again."""
+        """Serialize the triggers as byte strings, which ``with_part`` decodes one by one."""
         return map(msgspec.msgpack.encode, self.by_name.values())
 
     def with_part(self, data: bytes) -> Triggers:
-        """Return the triggers with the next piece of ``parts``. Raises ``CorruptionError``."""
+        """Return a copy with one serialized part added. Raises ``CorruptionError``."""
         try:
             trigger = msgspec.msgpack.decode(data, type=Trigger)
         except msgspec.DecodeError as error:

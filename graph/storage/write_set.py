@@ -90,7 +90,7 @@ __all__ = [
 ]
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
-# A name of up to this number of characters cannot exceed ``NAME_BYTES_MAX`` in UTF-8.
+# A name of up to this many characters cannot exceed ``NAME_BYTES_MAX`` in UTF-8.
 _SHORT_NAME = NAME_BYTES_MAX // 4
 
 

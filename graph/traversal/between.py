@@ -21,7 +21,7 @@ from rayft.graph.values.references import PathRef
 
 __all__ = ["PairSearch"]
 
-# A complete search is considered only if the two sides have not met after this number of steps. In
+# A complete search is considered only if the two sides have not met after this many steps. In
 # a shallower graph, a bidirectional search visits far fewer nodes.
 _DEEP_STEPS = 6
 

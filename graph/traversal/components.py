@@ -14,7 +14,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["strong_components"]
 
-# Below this number of nodes and edges, plain Python is faster than a call of SciPy.
+# Below this many nodes and edges, plain Python is faster than a call of SciPy.
 _SCIPY_SIZE_MIN = 400
 # Nodes without incoming edges are peeled off while a round leaves at most this share of the graph.
 _REST_SHARE_MAX = 0.75

@@ -37,7 +37,7 @@ _FIRST_WORK = 4_096
 
 
 def step_work(network: StoredNetwork, nodes: IntArray) -> int:
-    """What it costs to take a step from some nodes."""
+    """The cost of expanding the given nodes by one hop."""
     return _STEP_WORK + network.degree_sum(nodes)
 
 

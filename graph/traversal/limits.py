@@ -21,7 +21,7 @@ ARRAY_STEP_WORK = 30_000
 SCIPY_CALL_WORK = 70_000
 # The cost of each relationship that a step follows.
 ENTRY_WORK = 40
-# A search counts as deep from this number of levels on. The fixed cost per level then dominates.
+# A search counts as deep from this many levels on. The fixed cost per level then dominates.
 DEEP_LEVELS = 10
 
 

@@ -12,7 +12,7 @@ from rayft.graph.values.vector import IntArray, ObjectArray
 
 __all__ = ["distinct_objects", "pieces", "spans", "stable_order"]
 
-# Below this number of rows, sorting key by key is faster than packing the keys.
+# Below this many rows, sorting key by key is faster than packing the keys.
 _PACKED_ROWS_MIN = 512
 
 

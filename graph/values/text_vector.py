@@ -26,9 +26,9 @@ __all__ = [
     "distinct_codes",
 ]
 
-# Below this number of rows, plain strings are faster than dictionary encoding.
+# Below this many rows, plain strings are faster than dictionary encoding.
 CODED_ROWS_MIN = 512
-# Distinct codes are found with a lookup table if it needs at most this number of slots per row.
+# Distinct codes are found with a lookup table if it needs at most this many slots per row.
 _PLACES_PER_ROW = 8
 
 

@@ -37,7 +37,7 @@ class Problem:
 
 @dataclass(frozen=True, slots=True)
 class HostFacts:
-    """What ``host_probe.py`` found."""
+    """The facts about a host that ``host_probe.py`` has collected."""
 
     python: str
     ray: str

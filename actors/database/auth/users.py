@@ -326,7 +326,7 @@ class Users:
         return of_roles + members + 40 * sum(len(user.privileges) for user in self)
 
     def changed(self, change: UserChange, index: int) -> Users:
-        """These users and roles after entry ``index`` of the log."""
+        """Return the users and roles that result from the change in log entry ``index``."""
         users = self._by_name.copy()
         for name in change.dropped:
             users.pop(name, None)

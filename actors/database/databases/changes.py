@@ -187,7 +187,7 @@ class MergeBranch(BranchChange, frozen=True):
 
 
 class BranchConflicts(BranchChange, frozen=True):
-    """List what stands in the way of a merge, and change nothing."""
+    """List the conflicts that prevent a merge, and change nothing."""
 
     in_full: bool = False  # always set, or a leader of 0.4.0 would leave out some columns
 

@@ -32,7 +32,7 @@ _PAST_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 @dataclass(frozen=True, slots=True)
 class DatabaseOptions:
-    """The options that a statement sets. None stands for one that it leaves alone."""
+    """The options that a statement sets. None means that an option is unchanged."""
 
     capture: str | None = None
     memory_bytes_max: int | None = None
@@ -112,7 +112,7 @@ def _capture(value: Any) -> str:
 
 
 def _past_seconds(value: Any) -> int:
-    """The seconds that a value of ``pastRetention`` stands for; 0 to keep no past."""
+    """Parse a value of ``pastRetention`` into seconds. 0 means that no history is kept."""
     seconds = 0.0
     if value is None or str(value) == "0":
         return 0
@@ -129,7 +129,7 @@ def _past_seconds(value: Any) -> int:
 
 
 def _bytes(option: str, value: Any) -> int:
-    """The bytes that a value of a limit stands for; 0 if it removes the limit."""
+    """Parse a size limit into bytes. 0 means no limit."""
     text = str(value).lower()
     if value is None or text in ("0", "unlimited"):
         return 0

@@ -491,7 +491,7 @@ class ServerDatabase:
         return True
 
     def _show_head(self) -> None:
-        """Refresh the view so that it shares the head's pieces, which have equal contents."""
+        """Refresh the view from the head, which has equal contents, so that they share memory."""
         if self.version == self.view_version:  # otherwise the next commit replaces the view
             self._view = None if self.ids is None else self.head.fork()
             if self.leader_view is not None:
@@ -601,7 +601,7 @@ class Databases:
             raise elsewhere(group)
 
     def check_not_frozen(self, name: str) -> None:
-        """Raise ``Redirect`` if a name stands for a database or a branch that is about to leave."""
+        """Raise ``Redirect`` if the named database or branch is frozen for a move."""
         if self.directory.named(name) is not None:
             self.named(name).check_not_moving()
 

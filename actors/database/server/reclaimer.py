@@ -62,7 +62,7 @@ _ROOM_PARTS = 4
 _GROWN_BYTES_MIN = 2 * 2**20
 # Above this fraction of the memory limit, checkpoints neither wait for writes to end nor pause.
 _SHORT_PART = 0.6
-# Checkpoints are also urgent above this number of unsaved databases. They cannot be closed, and the
+# Checkpoints are also urgent above this many unsaved databases. They cannot be closed, and the
 # garbage collector stops the server for as long as it takes to visit all open ones.
 _UNSAVED_DATABASES_MAX = 2_048
 # Compaction holds up writes. It begins no further piece after this time.

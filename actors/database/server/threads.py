@@ -532,7 +532,7 @@ class MachineThread:
             self._saved(meta)
 
     def _new_rest(self) -> Callable[[], None]:
-        """The function that pauses after a piece of a snapshot, to leave time to other threads."""
+        """Return a function that throttles snapshot writing by sleeping between its steps."""
         begun = self._clock()
 
         def rest() -> None:

@@ -155,7 +155,7 @@ class BlockReceiver:
         return self._lacking[0].start + len(self._block) if self._lacking else self._end
 
     def take(self, offset: int, data: bytes) -> None:
-        """Take what is needed of a chunk. Raises ``CorruptionError`` for a damaged block."""
+        """Store the needed bytes of a received chunk. Raises ``CorruptionError`` on damage."""
         while self._lacking and offset <= self.wanted <= offset + len(data):
             lacking = self._lacking[0]
             self._block += data[self.wanted - offset : lacking.end - offset]

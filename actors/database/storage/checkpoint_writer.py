@@ -42,7 +42,7 @@ __all__ = ["CheckpointWriter", "WrittenCheckpoint"]
 
 @dataclass(frozen=True, slots=True)
 class WrittenCheckpoint:
-    """A new checkpoint, and what was done for it."""
+    """A new checkpoint, with the numbers of bytes that it has added and moved."""
 
     checkpoint: Checkpoint
     graphs: StoredGraphs

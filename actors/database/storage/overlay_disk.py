@@ -15,7 +15,7 @@ __all__ = ["OverlayDisk"]
 
 @dataclass(slots=True)
 class _MemoryFile:
-    """Both an ``AppendFile`` and a ``MappedFile``."""
+    """An in-memory file that implements both ``AppendFile`` and ``MappedFile``."""
 
     parts: list[bytes]
     _size: int = 0

@@ -81,5 +81,5 @@ def checkpoint_version(log_format: int) -> int:
 
 
 def opened(root: Root | StoredRoot, lend: Lender | None = None) -> Root:
-    """The root itself, or the graph that a stored root stands for."""
+    """Open a stored root. A root that is already open is returned unchanged."""
     return root if isinstance(root, Root) else root.open(lend)

@@ -96,7 +96,7 @@ class Header(NamedTuple):
 
     @staticmethod
     def at(data: bytes, offset: int) -> Header | None:
-        """The header at ``offset``, if a sound one stands there."""
+        """Parse the frame header at ``offset``, if there is a valid one."""
         head = data[offset : offset + HEADER_BYTES]
         if len(head) < HEADER_BYTES or head != _with_crc(head[: _HEADER.size]):
             return None

@@ -37,7 +37,7 @@ class GraphMethods:
         (or ``BEGIN`` and ``COMMIT``). All statements get the parameters.
 
         Raises:
-            QueryError: a statement failed. A note has its line. Earlier transactions stay.
+            QueryError: a statement failed; ``__notes__`` has its line. Earlier commits stay.
             ValueError: the script has no statement, an unsupported shell command, or a transaction
                 that is never committed. Nothing was done.
         """

@@ -57,7 +57,7 @@ class RefreshMethods:
         Raises:
             FrameError: a row is bad or breaks a constraint, or too much would be deleted, and
                 nothing was written; or a write is refused. The message says what stays.
-            QueryError, NotReachable: a part may have been written. The same call completes it.
+            QueryError, NotReachable: a part may have been written. Repeat the call to finish.
         """
         from rayft.actors.tools.client.bulk.frame_import import refresh_nodes
         from rayft.actors.tools.transfer.refresh.run import RefreshOptions

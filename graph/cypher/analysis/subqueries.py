@@ -37,7 +37,7 @@ _LIST: Final = frozenset({"list"})
 
 
 class QueryPosition(Enum):
-    """Where a query stands."""
+    """The syntactic context in which a query appears."""
 
     STATEMENT = "the statement"
     EXPRESSION = "EXISTS or COUNT"

@@ -238,7 +238,7 @@ class _QueryBinder(ExpressionBinder):
         return s.With(bound, where)
 
     def _starred(self, clause: s.With | s.Return) -> list[s.ProjectionItem]:
-        """The items that the ``*`` of a projection stands for."""
+        """Expand the ``*`` of a projection into explicit items."""
         shape = clause.projection
         if not shape.star:
             return []

@@ -26,7 +26,7 @@ __all__ = ["ENTITIES", "REFERENCES", "Buffer", "Enclosing", "Generator", "Produc
 
 ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
-# A loop with at most this number of iterations starts without checking that it fits the step limit.
+# A loop with at most this many iterations starts without checking that it fits the step limit.
 _SHORT_LOOP = 32
 
 

@@ -32,7 +32,7 @@ __all__ = ["FIRST_STEPS", "FallbackError", "FunctionRun", "fall_back"]
 # take long.
 FIRST_STEPS = 16
 _STEPS_AT_ONCE_MAX = 128
-# Allocating this number of bytes counts as one step.
+# Allocating this many bytes counts as one step.
 _STEP_BYTES = 512
 # The steps charged for each budget check by an operator or a function.
 _CHECK_STEPS = 8

@@ -26,7 +26,7 @@ __all__ = ["FallbackNode", "PredicateFallbackNode", "caught_predicate_error"]
 _Compile = Callable[[s.Expression], Compiled]
 _Pieces = list[tuple[IntArray, Vector]]  # row numbers, and the values of those rows
 
-# A failing group of rows is split into this number of parts. Halving would double the work if all
+# A failing group of rows is split into this many parts. Halving would double the work if all
 # of its rows fail.
 _SPLIT_PARTS = 16
 # The rows of a failing group up to this size are evaluated one by one.

@@ -28,7 +28,7 @@ __all__ = ["MemberSet", "MembershipNode", "is_member"]
 
 # Values of these types are their own group keys.
 _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
-# Up to this number of members, comparing a column with each is faster than a lookup.
+# Up to this many members, comparing a column with each is faster than a lookup.
 _COMPARED_MEMBERS_MAX = 24
 
 

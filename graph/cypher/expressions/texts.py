@@ -41,7 +41,7 @@ _PLACES_PER_ROW = 4_096
 # Up to this dictionary size, ``toLower`` and ``toUpper`` convert each distinct string once, instead
 # of returning a lazy view (``in_case``).
 _FEW_TEXTS = 4_096
-# An operation builds no code table until it has seen this number of rows, unless the rows far
+# An operation builds no code table until it has seen this many rows, unless the rows far
 # outnumber the column's distinct strings.
 _FIRST_ROWS = 4_096
 

@@ -32,7 +32,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["FAMILY"]
 
-# Below this number of entities, reading their keys one by one is faster.
+# Below this many entities, reading their keys one by one is faster.
 _KEYS_ROWS_MIN = 32
 # The number of whole entities that are read between two checks of the deadline.
 _ENTITIES_AT_ONCE = 1_024

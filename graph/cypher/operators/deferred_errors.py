@@ -41,7 +41,7 @@ __all__ = [
 
 # Stands for a lookup value that could not be computed.
 FAILED = object()
-# A filter bisects failing chunks until the run has had this number of errors, which is enough to
+# A filter bisects failing chunks until the run has had this many errors, which is enough to
 # isolate one bad row. With many bad rows, it is cheaper to pass whole slices on to the recheck.
 _FILTER_ERRORS_MAX = 16
 

@@ -50,12 +50,12 @@ __all__ = [
 
 DIRECTIONS = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
-# If the sources have at most this number of relationships in total, they are expanded at once.
+# If the sources have at most this many relationships in total, they are expanded at once.
 # Reading the targets' degrees to choose the cheaper end would take longer.
 _FEW_ROWS = 1 << 10
 # The cost of sorting one relationship, relative to comparing its end node.
 _SORTED = 4
-# Up to this number of node pairs, looking up each pair separately is faster.
+# Up to this many node pairs, looking up each pair separately is faster.
 _FEW_PAIRS = 16
 # The number of relationships that can be read and filtered for the cost of one more expand call.
 _ROWS_PER_CALL = 64

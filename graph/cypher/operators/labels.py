@@ -39,7 +39,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["DynamicLabelOperator", "DynamicTypeOperator"]
 
 
-# Without an index, a chunk with at most this number of rows is cross-joined with the label's nodes,
+# Without an index, a chunk with at most this many rows is cross-joined with the label's nodes,
 # and a later filter checks the properties. A longer chunk uses a hash join.
 _CROSSED_ROWS_MAX = 4
 # With more labels than this, one scan of all nodes is faster than one scan per label.

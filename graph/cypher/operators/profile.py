@@ -103,7 +103,7 @@ class Profile:
 
 
 class ProfiledBudget(Budget):
-    """A budget that tells a profile what is charged."""
+    """A budget that also reports its memory charges to a query profile."""
 
     __slots__ = ("_profile",)
 

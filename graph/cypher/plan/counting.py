@@ -8,7 +8,7 @@ from typing import Literal
 from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.syntax import Direction, Expression
 
-# Counts can be grouped by at most this number of pattern nodes, so that they fit in a matrix.
+# Counts can be grouped by at most this many pattern nodes, so that they fit in a matrix.
 OUTPUTS_MAX = 2
 
 

@@ -7,7 +7,7 @@ from rayft.graph.cypher.plan.walk import steps_of
 
 __all__ = ["has_many_paths"]
 
-# Below this number of paths per node, as in a tree, listing them is as fast as counting them.
+# Below this many paths per node, as in a tree, listing them is as fast as counting them.
 _PATHS_MIN = 16
 # Below this total number of matches, the fixed cost of counting each length does not pay.
 _ROWS_MIN = 6_000

@@ -29,7 +29,7 @@ from rayft.graph.storage.schema import RANGE, TEXT
 
 __all__ = ["AdvisedIndex", "advised_indexes"]
 
-# Below this number of nodes or relationships, a scan is about as fast as an index lookup.
+# Below this many nodes or relationships, a scan is about as fast as an index lookup.
 _ENTITIES_MIN: Final = 1_000
 # An index on a property with fewer distinct values is not selective enough.
 _DISTINCT_MIN: Final = 10

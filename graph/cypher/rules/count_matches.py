@@ -59,7 +59,7 @@ __all__ = ["count_matches"]
 _FIXED_ROWS = 2_000
 # With fewer source nodes than this, ``ends.py`` finds the ends of a chain faster.
 _FEW_SOURCES = 64
-# If an EXISTS has at least this number of matches, stopping at the first one is faster than
+# If an EXISTS has at least this many matches, stopping at the first one is faster than
 # counting all of them by intersections.
 _MANY_MATCHES = 500
 # Computing an aggregate's value for one relationship costs as much as listing this many matches.

@@ -57,7 +57,7 @@ _ENTITIES_MIN = 2_000
 # To be cached, steps must process at least _WORK_MIN rows per input row, and at least _GAIN_MIN
 # rows per output row.
 _WORK_MIN, _GAIN_MIN = 8.0, 3.0
-# The first cached step must process at least this number of rows per input row. After a cheaper
+# The first cached step must process at least this many rows per input row. After a cheaper
 # step, it is better to cache by the node that the step reaches, which repeats more often.
 _FIRST_WORK_MIN = 2.0
 # The cost of a row of a search, relative to a row of an expansion.

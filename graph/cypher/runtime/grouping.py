@@ -39,7 +39,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Grouper", "RowGrouper", "first_rows", "value_counts"]
 
-# Up to this number of rows, a dictionary is the faster way to remove duplicates.
+# Up to this many rows, a dictionary is the faster way to remove duplicates.
 _FIRST_ROWS = 512
 # The approximate bytes per group key: in tables of integers, and in a dictionary.
 _CODED_KEY_BYTES, _KEY_BYTES = 56, 120

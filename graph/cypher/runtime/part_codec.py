@@ -60,7 +60,7 @@ class _EncodedColumn(Struct, array_like=True):
 
 
 class PackedChunk(Struct, array_like=True):
-    """A chunk as MessagePack takes it."""
+    """A chunk of rows in a form that MessagePack can serialize."""
 
     length: int
     columns: dict[str, _EncodedColumn]

@@ -28,7 +28,7 @@ __all__ = ["PlanVariants"]
 
 # A plan is far off if a size is this many times larger or smaller than it has assumed.
 _RATIO_MAX = 4.0
-# Sizes below this number of rows are treated as equal.
+# Sizes below this many rows are treated as equal.
 _ROWS_MIN = 4.0
 _VARIANTS_MAX = 8
 # Replaces ``_RATIO_MAX`` once ``_VARIANTS_MAX`` plans exist, so that replanning stays rare.

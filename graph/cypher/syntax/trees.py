@@ -239,7 +239,7 @@ def is_aggregate(expression: Expression) -> bool:
 
 
 def aggregates(expression: Expression) -> bool:
-    """Whether an aggregate stands anywhere in an expression."""
+    """Whether an expression contains an aggregate function."""
     pending = [expression]
     for node in pending:
         if type(node) is syntax.Property:

@@ -109,7 +109,7 @@ def descendants(tree: object) -> list[object]:
 
 
 def has_pattern(tree: object) -> bool:
-    """Whether a pattern expression stands anywhere in the tree."""
+    """Whether the tree contains a pattern expression."""
     return not _PATTERN_TYPES.isdisjoint(map(type, descendants(tree)))
 
 

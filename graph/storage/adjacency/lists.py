@@ -59,7 +59,7 @@ _BULK_ENTRIES = 512
 # A bulk batch goes to the write buffer if it touches at least ``_BUFFERED_GROUPS_MIN`` groups, and
 # averages fewer than ``_BUFFERED_ENTRIES_MAX`` entries per group.
 _BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
-# Above this number of a node's entries in a run, reads return views: the caller may stop early.
+# Above this many of a node's entries in a run, reads return views: the caller may stop early.
 LISTED_MAX = 256
 # *Debt* is the read work that a flat copy would have saved. Its unit is the time that an expansion
 # spends on one run. These constants give the work that equals one unit: nodes read one by one,
@@ -67,7 +67,7 @@ LISTED_MAX = 256
 _NODES_PER_RUN = 6
 _ROWS_PER_RUN = 64
 _ENTRIES_PER_RUN = 1_024
-# Up to this number of nodes, reading one by one is faster, whichever groups they are in.
+# Up to this many nodes, reading one by one is faster, whichever groups they are in.
 _FEW_NODES = 16
 # The maximum number of flat copies per adjacency. Each write visits them all.
 _COPIES_MAX = 16

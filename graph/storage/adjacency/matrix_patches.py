@@ -12,7 +12,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["patched"]
 
-# Up to this number of columns, searching for each is faster than building a lookup table.
+# Up to this many columns, searching for each is faster than building a lookup table.
 _SEARCHED_MAX = 8
 
 

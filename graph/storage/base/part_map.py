@@ -15,7 +15,7 @@ __all__ = ["PartMap", "forked_parts"]
 
 T = TypeVar("T")
 
-# Up to this number of parts, a plain dictionary is used, which is faster to read.
+# Up to this many parts, a plain dictionary is used, which is faster to read.
 _COPIED_MAX = 512
 _PAGE_BITS = 5
 _NO_PAGE: dict[int, Any] = {}

@@ -95,7 +95,7 @@ _SCATTERED_MAX = 2_048
 # The number of single reads that take as long as one gather from a chunk.
 _READS_PER_PIECE = 8
 # Building a page table copies each chunk that is in memory rather than in a block. Copying one
-# chunk costs as much as this number of gathers from a chunk.
+# chunk costs as much as this many gathers from a chunk.
 _PIECES_PER_COPY = 16
 
 Arrays = tuple[npt.NDArray[Any], ...]
@@ -225,7 +225,7 @@ def worth_reading(unread: int, total: int) -> bool:
 
 
 _FIRST_ROW = slice(0, 1)
-# Below this number of ids, gathering is faster than checking whether they lie close together.
+# Below this many ids, gathering is faster than checking whether they lie close together.
 _NEAR_MIN = 64
 # The number of cells that can be copied in the time of one page table lookup. The first value is
 # for columns, and the second for bitmaps.

@@ -51,7 +51,7 @@ __all__ = [
 _LAYOUT: Layout = ((np.uint8, 0), (np.int64, 0))
 _float_at = Struct("d").unpack_from
 _TAGS, _CELLS = slice(0, 1), slice(1, 2)
-# Below this number of rows, reading the tags together with the cells is faster.
+# Below this many rows, reading the tags together with the cells is faster.
 _UNTAGGED_ROWS_MIN = 1_024
 # All tags are read if the fraction of cells that are 0 exceeds 1 / _ZEROS_PER_PASS.
 _ZEROS_PER_PASS = 8

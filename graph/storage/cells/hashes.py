@@ -28,7 +28,7 @@ Entries = npt.NDArray[np.uint64]
 
 BLOCK_ENTRIES = 65_536
 _NUMBER_MASK = 2**32 - 1
-# Up to this number of strings, single lookups are faster than a batch.
+# Up to this many strings, single lookups are faster than a batch.
 _FEW_STRINGS = 16
 
 

@@ -31,7 +31,7 @@ Layers = tuple[Mapping[int, tuple[int, ...]], Sequence[Array]]  # edits by offse
 _Window = list[tuple[Array, dict[int, int]]]
 
 # A table indexed by the low bits of an id quickly rules out ids that were not edited. It has at
-# least this number of slots per edited id.
+# least this many slots per edited id.
 _FILTER_PLACES = 32
 # Above this number, in-memory chunks are copied into one window if memory allows.
 _LOOSE_CHUNKS_MAX = 4

@@ -36,7 +36,7 @@ _PAGE_BYTES = 8 * 1024 * 1024
 _UNPACKED_TIMES = 8
 # The minimum batch that ``rows_as_objects`` allows, since average value sizes can mislead.
 _OBJECT_ROWS_MIN = 256
-# Up to this number of columns, visiting all is faster than looking up those of given chunks.
+# Up to this many columns, visiting all is faster than looking up those of given chunks.
 _FEW_COLUMNS = 256
 
 _NO_VALUES = Column(Epoch())  # no root has its epoch, so it is never written to

@@ -39,7 +39,7 @@ PAGE_NAMES = 1 << _PAGE_BITS
 # The maximum number of names with a cached list of cells, and of stale chunks in each list.
 _LISTS_MAX = 64
 _STALE_CHUNKS_MAX = 32
-# Up to this number of ids, reading one by one is faster.
+# Up to this many ids, reading one by one is faster.
 _FEW_IDS = 32
 # A read builds a name's list if it touches at least 1 / _LISTED_CHUNKS_PART of the chunks.
 _LISTED_CHUNKS_PART = 4

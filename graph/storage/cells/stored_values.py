@@ -59,7 +59,7 @@ _STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
 _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
 # The number of strings that can be decoded in a batch in the time of decoding one separately.
 _STRINGS_PER_SINGLE = 8
-# Up to this number of values, fetching one by one is faster.
+# Up to this many values, fetching one by one is faster.
 _FEW_VALUES = 64
 # The maximum number of array slots that a heap's cache allocates per decoded value.
 _PLACES_PER_DECODED = 64

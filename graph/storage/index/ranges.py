@@ -128,7 +128,7 @@ class RangeShape:
         guard: a predicate's value is passed, too; if it is false or null, the range is empty.
         branches: alternative subranges; the range is narrowed to the span that covers them all.
         missing: if it is not 0 and the range is the whole index, members without the first property
-            are included where ORDER BY puts null, sorted by this number of properties.
+            are included where ORDER BY puts null, sorted by this many properties.
     """
 
     equal: int = 0

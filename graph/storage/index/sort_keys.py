@@ -73,7 +73,7 @@ _TEMPORAL_BYTES = {
     semantics.DURATION: (16, 9, 9),
 }
 _NEVER_STORED = (semantics.NULL, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
-# Below this number of rows, encoding values one by one is faster.
+# Below this many rows, encoding values one by one is faster.
 _VECTOR_ROWS_MIN = 32
 
 

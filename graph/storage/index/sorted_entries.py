@@ -44,7 +44,7 @@ _RECENT_MAX = 256
 # A batch of keys above this size in bytes becomes a run, since recent entries stay in memory.
 _RECENT_BYTES_MAX = 2**20
 _SIZE_RATIO = 8
-# Up to this number of entries, handling them one by one is faster than using arrays.
+# Up to this many entries, handling them one by one is faster than using arrays.
 _FEW_ENTRIES = 32
 # The sample size for estimating the number of distinct keys.
 _SAMPLE_ENTRIES = 64

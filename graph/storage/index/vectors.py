@@ -58,7 +58,7 @@ COSINE, EUCLIDEAN = "COSINE", "EUCLIDEAN"
 BATCH_ROWS: Final = 256
 # An index of up to this many vectors has no codes, and its answers are exact.
 _EXACT_ROWS_MAX = 8_192
-# Below this number of vectors, or of dimensions, binary codes do not make a search faster.
+# Below this many vectors, or of dimensions, binary codes do not make a search faster.
 _CODED_ROWS_MIN = 256
 _CODED_DIMENSIONS_MIN: Final = 17
 # A segment gets inverted lists (IVF) if its index has ``_LISTED_POPULATION_MIN`` vectors and the

@@ -172,7 +172,7 @@ def _changed(before: StoredProjection | None, change: CatalogChange) -> StoredPr
 
 
 def catalog_parts(catalog: ProjectionCatalog) -> Iterator[bytes]:
-    """Yield a catalog as pieces of bytes, from which ``with_catalog_part`` builds it again."""
+    """Serialize a catalog as byte strings, which ``with_catalog_part`` decodes one by one."""
     for each in catalog.entries.values():
         which = each.owner, each.name, each.identity, each.modified_ms
         yield CatalogChange(CatalogAction.CREATE, *which).encode()
@@ -181,7 +181,7 @@ def catalog_parts(catalog: ProjectionCatalog) -> Iterator[bytes]:
 
 
 def with_catalog_part(catalog: ProjectionCatalog, data: bytes) -> ProjectionCatalog:
-    """Return a catalog with the next piece of ``catalog_parts``. Raises ``CorruptionError``."""
+    """Return the catalog with one serialized part added. Raises ``CorruptionError``."""
     try:
         return catalog.changed([CatalogChange.decode(data)])
     except (ConflictError, LimitError) as error:

@@ -46,7 +46,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 __all__ = ["IndexReads"]
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
-# From this number of probes on, building their keys column by column is faster.
+# From this many probes on, building their keys column by column is faster.
 _VECTOR_ROWS_MIN = 64
 
 

@@ -25,7 +25,7 @@ from rayft.graph.storage.search.distance_bounds import QueriedParts, SegmentRows
 
 __all__ = ["InvertedListProbe", "plan_probes"]
 
-# Below this number of vectors, a full scan is faster than probing the inverted lists.
+# Below this many vectors, a full scan is faster than probing the inverted lists.
 _PROBED_ROWS_MIN = 49_152
 # With the default options, the first round reads this many lists.
 _FIRST_LISTS = 24

@@ -323,7 +323,7 @@ def packed_marks(live: BoolArray | None) -> bytes:
 
 
 def open_marks(directory: DirectoryReader, size: int) -> BoolArray | None:
-    """Decode ``size`` marks that ``packed_marks`` has encoded."""
+    """Decode the ``size`` liveness flags that ``packed_marks`` has encoded."""
     packed = directory.data()
     if not packed:
         return None

@@ -56,7 +56,7 @@ def _heap_owners(root: RootState) -> list[TaggedCells]:
 
 
 def takes_long(root: RootState) -> bool:
-    """Whether ``compact`` would work on a large heap, which it cannot do in pieces."""
+    """Whether ``compact`` would work on a large heap, which it cannot do incrementally."""
     return any(
         column.heap.count > LARGE_HEAP_VALUES and column.may_have_garbage(GARBAGE_PART)
         for column in _heap_owners(root)

@@ -44,7 +44,7 @@ _PROGRESS_LABELS: Final = frozenset({"RayftImport", "RayftWrite"})
 _SCRIPT_LABEL, _SCRIPT_KEY = "RayftExport", "rayftExportId"
 TOOL_LABELS: Final = _PROGRESS_LABELS | {_SCRIPT_LABEL}
 
-# Up to this number of entities, reading one by one is faster than using arrays.
+# Up to this many entities, reading one by one is faster than using arrays.
 _FEW_ROWS: Final = 16
 _NEW_NODES: Final = frozenset({e.NewNode, w.CreateNodes})
 _NEW_RELATIONSHIPS: Final = frozenset({e.NewRelationship, w.CreateRelationships})

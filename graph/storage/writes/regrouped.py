@@ -49,9 +49,9 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["CHANGES_MIN", "in_columns", "regrouped"]
 
-# Below this number of changes, applying them in order is faster than regrouping them.
+# Below this many changes, applying them in order is faster than regrouping them.
 CHANGES_MIN = 128
-# From this number of changes, one bulk operation on a column is cheaper than single changes. The
+# From this many changes, one bulk operation on a column is cheaper than single changes. The
 # bulk operation has a fixed cost, because it copies each stored chunk that it touches.
 _ROWS_MIN = 32
 # The same break-even point for unchecked changes. It is lower because they also need validation.

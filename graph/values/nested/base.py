@@ -15,7 +15,7 @@ from rayft.graph.values.vector import BoolArray, Kind, ObjectArray, Vector
 
 __all__ = ["NESTED_ROWS_MIN", "VECTORS_MAX", "NestedVector", "present_in", "shallow"]
 
-# Below this number of rows, Python objects are faster than nested vectors.
+# Below this many rows, Python objects are faster than nested vectors.
 NESTED_ROWS_MIN = 32
 # The approximate limit on the vectors inside a nested vector. Each operation visits them all.
 VECTORS_MAX = 48

@@ -35,7 +35,7 @@ __all__ = [
 
 # The maximum number of list elements to copy at once. That takes 2 MiB and a few milliseconds.
 COPIED_ELEMENTS_MAX = 1 << 18
-# Below this number of elements, converting all lists is faster than first finding the shared ones.
+# Below this many elements, converting all lists is faster than first finding the shared ones.
 _FEW_ELEMENTS = 256
 
 

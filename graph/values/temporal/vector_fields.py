@@ -46,7 +46,7 @@ _DAY_MIN, _DAY_MAX = -719_162, 2_932_896
 # The limit on each part of a duration. This many seconds (272 years) still fit in 64 bits as
 # nanoseconds.
 _PART_MAX = 1 << 33
-# Below this number of rows, handling objects one by one is faster than converting them to cells.
+# Below this many rows, handling objects one by one is faster than converting them to cells.
 _PACKED_ROWS_MIN = 32
 _SECONDS_PER_MONTH = 2_629_746
 _Column = Callable[[IntArray], IntArray]

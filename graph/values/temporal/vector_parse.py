@@ -21,7 +21,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["parsed_cells"]
 
-# Below this number of strings, parsing one by one is faster.
+# Below this many strings, parsing one by one is faster.
 _TEXTS_MIN = 32
 _FORM = re.compile(
     r"(?P<year>\d{4})-(?P<month>\d\d)-(?P<day>\d\d)"

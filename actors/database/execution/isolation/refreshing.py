@@ -33,7 +33,7 @@ from rayft.actors.database.execution.stages import Event
 
 __all__ = ["Next", "Refresher"]
 
-# A statement fails after this number of consecutive moves to a newer state without a lock wait.
+# A statement fails after this many consecutive moves to a newer state without a lock wait.
 MOVES_MAX = 32
 
 

@@ -60,7 +60,7 @@ RETRY_SECONDS = 0.02
 DEATH_SECONDS = 0.05
 # How long a server gets no reads after it has refused one.
 AVOID_SECONDS = 1.0
-# A gateway offers a read to the leader only while fewer than this number of the gateway's requests
+# A gateway offers a read to the leader only while fewer than this many of the gateway's requests
 # are pending there.
 LEADER_READS_MAX = 2
 # The interval at which a request checks its deadline while it waits for a leader.
@@ -131,7 +131,7 @@ class Delivery:
         return [request for request, _ in self._open.values()]
 
     def terminate(self, request: Request) -> None:
-        """Mark a request as terminated, so that it is not sent again. This tells no server."""
+        """Mark a request as terminated, so that it is not sent again. No server is notified."""
         self._terminated.add(request.id)
 
     # ----------------------------------------------------------------- requests

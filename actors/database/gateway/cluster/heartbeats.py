@@ -28,7 +28,7 @@ from rayft.actors.database.rpc.requests import RaftInfo, ReadCatalog
 __all__ = ["Heartbeats", "await_all_gateways"]
 
 INTERVAL_SECONDS = 0.5
-# A server is unresponsive after this number of intervals without a reply. Intervals are counted,
+# A server is unresponsive after this many intervals without a reply. Intervals are counted,
 # and not seconds, so that a stall of the gateway is not blamed on the servers.
 MISSED_MAX: Final = 5
 # An unanswered heartbeat is repeated after this timeout, in case its reply was lost.

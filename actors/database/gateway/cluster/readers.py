@@ -67,7 +67,7 @@ class ReaderPlace(Server):
 class Readers(dict[int, ReaderPlace]):
     """The readers by their ids."""
 
-    # After an explicit transaction had to move from a reader to the leader, this number of later
+    # After an explicit transaction had to move from a reader to the leader, this many later
     # transactions with the same first query and access mode start on the leader.
     moved_runs = 15
 

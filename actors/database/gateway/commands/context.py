@@ -78,7 +78,7 @@ class CommandContext:
 
 
 def _may_move_a_home(action: c.Action) -> bool:
-    """Whether a command can make a user's home, or another name, stand for another database."""
+    """Whether a command can change a user's home database, or how a database name resolves."""
     match action:
         case c.AlterUser(settings=settings):
             return settings.home is not None

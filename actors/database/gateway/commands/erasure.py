@@ -94,7 +94,7 @@ async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
 
 
 async def _dropped_files(first: Caller, host: int, catalog: Catalog) -> list[list[str]]:
-    """Wait for a host to delete its dropped groups, and return rows for what it may still have."""
+    """Wait for a host to delete its dropped groups. Return rows for files that may remain."""
     cluster, deadline = first.as_cluster(FIRST_GROUP), first.view.clock() + DELETION_SECONDS
     while True:
         try:

@@ -212,7 +212,7 @@ def _row(held: HeldPrivilege) -> list[Any]:
 
 
 def _command(held: HeldPrivilege, revokes: bool, for_users: bool) -> str:
-    """The command that gives a privilege, or takes it. For users, the role is ``$role``."""
+    """The command that grants or revokes a privilege. For users, the role is ``$role``."""
     privilege = held.privilege
     verb = "DENY" if privilege.denied else "GRANT"
     begin, preposition = (f"REVOKE {verb}", "FROM") if revokes else (verb, "TO")
@@ -232,7 +232,7 @@ def _database(held: HeldPrivilege) -> str:
 
 
 def privilege_text(held: HeldPrivilege) -> str:
-    """A privilege as it stands between GRANT and TO."""
+    """Format a privilege as the text between GRANT and TO."""
     privilege, definition = held.privilege, DEFINITIONS[held.privilege.action]
     name, key = (quoted_name(each) if each else "*" for each in (privilege.name, privilege.key))
     if privilege.action is PrivilegeAction.MEMGRAPH:

@@ -32,7 +32,7 @@ from rayft.actors.database.rpc.connection import is_same_user
 
 __all__ = ["Dealer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
-# The first process serves this number of clients itself before it passes any on, so that a small
+# The first process serves this many clients itself before it passes any on, so that a small
 # application needs no other process.
 KEPT_MIN = 4
 # How long a sibling process may take to answer the offer of a connection. A slower sibling gets no

@@ -72,7 +72,7 @@ class Export:
         self._top = b""
 
     def go_on(self, replica: Replica, database: ServerDatabase, stage: MoveStage) -> None:
-        """Begin the next piece, and a new round if needed. Runs in the state machine's thread."""
+        """Start the next batch of blocks, or a new copy round, in the state machine's thread."""
         if self._round is None:
             family = replica.databases.with_branches(database)
             roots = _roots(replica, family)
@@ -82,7 +82,7 @@ class Export:
         self.piece, self.answer = self.piece + 1, None
 
     def next_piece(self, stage: MoveStage) -> MoveAnswer:
-        """Make the piece that ``go_on`` has begun, in any thread. Raises ``CorruptionError``."""
+        """Read the batch that ``go_on`` has started, in any thread. Raises ``CorruptionError``."""
         for _ in islice(self._round or (), _PIECE_STEPS):
             if self._size >= PIECE_BYTES:
                 break

@@ -48,7 +48,8 @@ class ArrayMethods:
 
         Raises:
             FrameError: a feature is missing and has no default.
-            QueryError: a limit of queries is reached. Lists of unequal lengths raise either error.
+            QueryError: a time or memory limit is reached. A feature whose lists differ in length
+                raises either of these two errors.
         """
         selection = Selection(labels, types, features, edge_features, timeout)
         pages = selection.read(self._runner, True, "subgraph")

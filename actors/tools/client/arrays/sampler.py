@@ -63,7 +63,7 @@ class SamplerMethods:
         drawn, as messages flow in a graph neural network.
 
         Args:
-            nodes: ``id(n)`` of different nodes. They come first in the sample, in this order.
+            nodes: the seed nodes' ``id(n)``, without duplicates. They come first, in this order.
             fan_outs: for each hop, the maximum number of relationships per node: up to 1,000, or -1
                 for all.
             seed: an integer that is not negative.
@@ -155,14 +155,14 @@ class SamplerMethods:
     def walks(self, nodes: Any, steps: int, *, seed: int, direction: Direction = "out") -> Array:
         """Return a uniform random walk from each node, as a row of ``steps + 1`` ids.
 
-        A node may be given several times. After a dead end, a row has -1. Raises ``QueryError``.
+        A node may be given several times. A dead end pads its row with -1. Raises ``QueryError``.
         """
         ids = id_array(nodes).tobytes()
         pages = self._read("walks", nodes=ids, steps=steps, seed=seed, direction=direction)
         return joined_ids(pages["walks"])
 
     def close(self) -> None:
-        """Release the sampled state, for all copies. Closing a copy does nothing."""
+        """Drop the sampler's frozen branch. On a copy, such as a Ray task's, this does nothing."""
         self.__exit__(None, None, None)
 
     async def anode_ids(self) -> Array:

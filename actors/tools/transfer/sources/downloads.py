@@ -48,7 +48,7 @@ class Downloads:
         return text
 
     def local_path(self, address: SourceAddress) -> Path:
-        """The file or folder that stands for an address. Raises ``FileProblem``."""
+        """The path of the local copy of a remote file or folder. Raises ``FileProblem``."""
         with reading(str(address), address):
             return self._list(address) if address.scheme == "s3" else self._from_web(address)
 

@@ -106,7 +106,7 @@ class Factors:
         room: CountMemory,
         is_piece: bool = False,
     ) -> None:
-        """``is_piece`` marks one of many pieces, which should avoid a pass over a whole matrix."""
+        """With ``is_piece``, the count is one of many batches, and avoids whole-matrix scans."""
         self._compiled, self._room, self._is_piece = compiled, room, is_piece
         terms = compiled.terms_in(execution.context.root)
         if terms is None:

@@ -32,7 +32,7 @@ _PAIR_BYTES = 80
 
 @dataclass(frozen=True, slots=True)
 class RepeatPlan:
-    """What is repeated, in the terms of ``plan.Repeat``."""
+    """The repeated part of a quantified path. ``plan.Repeat`` describes the fields."""
 
     inner: Operator
     row: str

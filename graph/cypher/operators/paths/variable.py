@@ -127,7 +127,7 @@ class VariableExpandOperator(TrailsOperator):
                 yield TrailBlock(rows[some], neighbours[some], trail)
 
     def _steps(self, execution: Execution, nodes: IntArray) -> Iterator[Found]:
-        """The relationships of some nodes. Below a LIMIT they come in pieces that grow."""
+        """Expand some nodes. Under a LIMIT, their relationships come in growing batches."""
         root, types = execution.context.root, self.steps.types
         direction = DIRECTIONS[self.steps.direction]
         if not execution.soon or len(nodes) == 1:

@@ -44,8 +44,8 @@ _VECTOR_BYTES, _STRING_BYTES, _ELEMENT_BYTES = 200, 64, 32
 # values of each map, and the nesting depth.
 _SAMPLED_ROWS, _SAMPLED_MEMBERS, _SAMPLED_KEYS, _SAMPLED_LEVELS = 8, 3, 16, 4
 # A ``ListTable`` that many rows share stays in memory instead of being written to the file. It
-# counts as shared once its average list has occurred in this number of chunks. A table with a long
-# list also counts as shared if a single chunk has this number of rows per list.
+# counts as shared once its average list has occurred in this many chunks. A table with a long
+# list also counts as shared if a single chunk has this many rows per list.
 _SHARING_ROWS = 8
 # Pinned shared values may use 1 / ``_PINNED_PARTS`` of the remaining memory.
 _PINNED_PARTS = 4

@@ -72,7 +72,7 @@ class RelationshipTemplate:
 
 @dataclass(frozen=True, slots=True)
 class Blueprint:
-    """What is created for each row."""
+    """The nodes and relationships that are created for each input row."""
 
     nodes: tuple[NodeTemplate, ...]
     relationships: tuple[RelationshipTemplate, ...]

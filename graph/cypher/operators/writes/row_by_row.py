@@ -24,7 +24,7 @@ __all__ = ["RowByRow"]
 _ROWS_MIN = 8
 # The maximum batch size. It is small because some reads of an overlay scan all of its changes.
 _ROWS_MAX = 128
-# After this number of consecutive abandoned batches, the operators run the rest of the chunk.
+# After this many consecutive abandoned batches, the operators run the rest of the chunk.
 _FAILURES_MAX = 2
 
 

@@ -61,7 +61,7 @@ __all__ = ["is_simple", "push_down_predicates"]
 
 _Plan = list[LogicalOperator]
 
-# A predicate passes at most this number of operators, so that planning takes linear time.
+# A predicate passes at most this many operators, so that planning takes linear time.
 _DISTANCE_MAX = 64
 # The maximum number of syntax nodes by which inlining one projection may enlarge a predicate.
 # Without a limit, each projection could double its size.

@@ -19,7 +19,7 @@ from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
 __all__ = ["apart_from_rows", "continues_pattern", "may_join"]
 
-# From this number of rows, one search for all paths is cheaper than a narrower search per row.
+# From this many rows, one search for all paths is cheaper than a narrower search per row.
 _MANY_ROWS = 10
 
 

@@ -81,7 +81,7 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["PatternSolver", "plan_pattern"]
 
-# A bidirectional search is assumed to cost as much as visiting this number of entities in a search
+# A bidirectional search is assumed to cost as much as visiting this many entities in a search
 # from one end.
 _SEARCH_ENTRIES = 10_000
 # Relative costs for searches that are batched over many rows. Searching between one pair of nodes

@@ -23,7 +23,7 @@ __all__ = ["ROW", "CommonEndsOperator"]
 # The column that numbers the input rows of the fallback plan, which enumerates the paths.
 ROW = f"{p.HIDDEN}row of common ends"
 _ELEMENT_BYTES = 200
-# Enumerating and testing this number of paths takes as long as ``meeting_nodes`` for one row.
+# Enumerating and testing this many paths takes as long as ``meeting_nodes`` for one row.
 _FEW_PATHS = 64
 
 

@@ -55,7 +55,7 @@ _CONTINUED_ROW_COST = 64
 # Above this total, the paths are enumerated if they are few enough. A later multiplication might
 # overflow for the total, although it would not for any single path.
 _LARGE_TOTAL = 1 << 40
-# Up to this number of paths are enumerated if a summary could round a total of floats differently.
+# Up to this many paths are enumerated if a summary could round a total of floats differently.
 _EXACT_TOTAL_PATHS = 1 << 13
 
 
