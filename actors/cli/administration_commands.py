@@ -163,10 +163,10 @@ def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
     try:
         groups = _groups_after_elections(ask)
     except NotNow:  # no server answers
-        status = _status_by(ask, *_rows_and_storage(ask))
+        status = _status_without_groups(ask)
         return {FIRST_GROUP: replace(status, problems=status.problems or ("no server answers",))}
     if not groups:
-        return {FIRST_GROUP: _status_by(ask, *_rows_and_storage(ask))}
+        return {FIRST_GROUP: _status_without_groups(ask)}
     clients = _client_counts(ask)  # before the threads below open more connections
     with ThreadPoolExecutor(GROUPS_AT_ONCE) as pool:  # each group may wait for a silent host
         statuses = list(pool.map(lambda one: _status_of_group(ask, one, clients), groups))
@@ -177,6 +177,11 @@ def _client_counts(ask: StatementSender) -> list[list[Any]]:
     with suppress(Failed, CommandOutcomeUnknown):  # the gateway is of an older version
         return ask("CALL rayft.handle.clients()", group=None)
     return []
+
+
+def _status_without_groups(ask: StatementSender) -> ClusterStatus:
+    rows, storage = _rows_and_storage(ask)
+    return _status_by(ask, rows, storage, _client_counts(ask))
 
 
 def _status_of_group(
@@ -205,7 +210,7 @@ def _status_by(
     ask: StatementSender,
     rows: list[dict[str, Any]],
     storage: list[list[Any]],
-    clients: list[list[Any]] | None = None,
+    clients: list[list[Any]],
     *,
     with_databases: bool = True,
 ) -> ClusterStatus:
@@ -214,8 +219,6 @@ def _status_by(
     # This fails if the gateway that we ask has lost its own server.
     with suppress(Failed, CommandOutcomeUnknown):
         ((_, term),) = ask("SHOW RAFT INFO")
-    if clients is None:
-        clients = _client_counts(ask)
     with suppress(Failed, CommandOutcomeUnknown):
         databases = ask(_DATABASES) if with_databases else []
     return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))

@@ -12,7 +12,7 @@ import neo4j
 from bolt_cluster import BoltCluster
 from little_cluster import Server
 
-from rayft.actors.cli.administration_commands import _rows_and_storage, _status_by
+from rayft.actors.cli.administration_commands import _status_without_groups
 from rayft.actors.cli.cluster_status import ClusterStatus
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
@@ -86,7 +86,7 @@ class Site(BoltCluster):
         def ask(statement: object, *, group: int | None = None) -> list[list[Any]]:
             return self.run(str(statement), "neo4j")
 
-        return _status_by(ask, *_rows_and_storage(ask))
+        return _status_without_groups(ask)
 
     # ----------------------------------------------------------------- time and processes
 
