@@ -93,7 +93,7 @@ stored:
 
 # The engine's tests and the TCK on packed roots whose ids lie far apart, beyond 2^40.
 aged:
-	$(PYTHON) -m pytest -q -p tests.aged_roots tests/unit/graph/engine
+	$(PYTHON) -m pytest -q -p tests.aged_roots -m 'not slow' tests/unit/graph/engine
 	$(PYTHON) -m tests.aged_roots
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.

@@ -131,10 +131,11 @@ def test_opening_builds_nothing_and_a_search_reads_few_blocks(monkeypatch: Any) 
     top, expected = store.write(graph.root), answers(graph.root)
     monkeypatch.delattr(search_entries.Filling, "add")
     graph.root = open_root(top, store)
+    graph.run("RETURN 1")  # under ``make aged``, the first transaction reads blocks to pack them
     unread = [held for held in store.blocks.values() if not held.verified]
     assert len(graph.run(SEARCH, q="yew")) == 1
     parts = graph.root.searches["words"].recent_parts()
-    assert sum(held.verified for held in unread) <= len(parts) + 1 + graph.root.has_packs
+    assert sum(held.verified for held in unread) <= len(parts) + 1
     assert answers(graph.root) == expected
 
 
