@@ -15,7 +15,12 @@ from tests.released.record import SEARCHES, answers
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
-ARCHIVES = sorted(ROOT.glob("tests/released/*/tenants.tar.xz"))
+# CI tries the oldest and the newest of these archives, and ``make slow`` those in between.
+IN_BETWEEN = ("c253b57c", "71248172")
+ARCHIVES = [
+    pytest.param(path, marks=[pytest.mark.slow] if path.parent.name in IN_BETWEEN else [])
+    for path in sorted(ROOT.glob("tests/released/*/tenants.tar.xz"))
+]
 
 
 @pytest.mark.parametrize("archive", ARCHIVES, ids=lambda path: path.parent.name)

@@ -27,13 +27,30 @@ class Cost(NamedTuple):
     peak_bytes: int
 
 
+class _Tracer:
+    """Counts the lines of one function."""
+
+    __slots__ = ("code", "lines")
+
+    def __init__(self, code: CodeType) -> None:
+        self.code = code
+        self.lines = 0.0  # floats are reused, whereas tracemalloc would record each new integer
+
+    def count(self, frame: FrameType, event: str, argument: Any) -> None:
+        self.lines += 1.0
+
+
 def cost_of(action: Callable[[], object]) -> Cost:
     """Run an action, and count its cost in this thread."""
-    lines: Counter[CodeType] = Counter()
+    tracers: dict[int, _Tracer] = {}  # by id, because hashing a code object reads all of it
 
     def trace(frame: FrameType, event: str, argument: Any) -> Any:
-        lines[frame.f_code] += 1
-        return trace
+        key = id(frame.f_code)
+        if key not in tracers:
+            tracers[key] = _Tracer(frame.f_code)
+        tracer = tracers[key]
+        tracer.lines += 1.0
+        return tracer.count
 
     before, collects = sys.gettrace(), gc.isenabled()
     gc.disable()
@@ -47,6 +64,9 @@ def cost_of(action: Callable[[], object]) -> Cost:
         tracemalloc.stop()
         if collects:
             gc.enable()
+    lines: Counter[CodeType] = Counter()
+    for tracer in tracers.values():
+        lines[tracer.code] += int(tracer.lines)
     return Cost(lines, peak_bytes)
 
 

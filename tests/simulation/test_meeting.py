@@ -11,7 +11,7 @@ from tests.simulation.simulation import run_with_meetings
 
 @pytest.mark.extended
 @pytest.mark.parametrize(
-    "seeds", [range(3), pytest.param(range(3, 15), marks=pytest.mark.extended)], ids=str
+    "seeds", [range(3), pytest.param(range(3, 15), marks=pytest.mark.slow)], ids=str
 )
 def test_nobody_fails_needlessly_and_all_answers_stay_true(seeds: range) -> None:
     count: Counter[str] = Counter()

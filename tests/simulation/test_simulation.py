@@ -32,7 +32,7 @@ from tests.simulation.world import SimulationFailure
 
 ROOT = Path(__file__).parents[2]
 SEEDS = 45  # among them every fault is drawn
-BATCH = 15
+BATCH = 5
 WITNESS_SEEDS = 6
 QUIET = replace(
     Swarm.draw(Random(0)),
@@ -106,6 +106,7 @@ def test_seeds_with_a_witness(processes: Any) -> None:
     raise AssertionError("no seed needs a witness that leads")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", sorted({found.seed for found in FOUND} - set(range(SEEDS))))
 def test_seeds_that_failed(seed: int) -> None:
     result = run_seed(seed)
@@ -150,7 +151,7 @@ def test_the_same_seed_gives_the_same_trace_in_another_process() -> None:
 
 @pytest.mark.extended
 def test_seeds_differ() -> None:
-    assert len({run_seed(seed).digest for seed in range(3)}) == 3
+    assert len({run_seed(seed, Options(swarm=QUIET)).digest for seed in range(3)}) == 3
     swarms = {repr(World(seed, Options()).swarm) for seed in range(50)}
     assert len(swarms) == 50
 

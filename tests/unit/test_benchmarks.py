@@ -28,7 +28,7 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "merges": (["5000"], {}, 2),
     "refresh": (["1000"], {}, 3),
     "projections": (["--relationships=1000"], {}, 4),
-    "request_path": ([], {}, 8),
+    "request_path": ([], {"ROUNDS": 3}, 8),
     "sampling": (["--nodes=300", "--batch=20", "--rounds=1"], {}, 5),
     "small_statements": (["200"], {"_DRAWS": 3}, 20),
     "storage": ([], {"NODES": 3_000, "RELATIONSHIPS": 6_000, "REPEATS_MAX": 2}, 20),

@@ -112,6 +112,10 @@ def _parsed(text: str) -> ast.Module:
     return ast.parse(text)
 
 
+def teardown_module() -> None:
+    _parsed.cache_clear()  # or each later garbage collection of this process would visit the trees
+
+
 Rule = Callable[[Source], Iterable[str]]
 
 
