@@ -213,4 +213,6 @@ def test_a_guarded_property_of_a_deleted_node_raises_no_error(graph, rest, rows,
 def test_an_element_id_equals_its_older_form_on_either_side(graph, test):
     graph.root.database = "00000000-0000-0000-0000-000000000001"
     start = "MATCH (u {id: 2}) WITH u, toString(id(u)) AS old"
-    assert graph.value(f"{start} RETURN [x IN [u] WHERE {test} | size(elementId(x)) - size(old)]") == [39]
+    assert graph.value(
+        f"{start} RETURN [x IN [u] WHERE {test} | size(elementId(x)) - size(old)]"
+    ) == [39]
