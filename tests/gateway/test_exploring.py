@@ -414,6 +414,62 @@ def test_a_saved_picture_respects_rights_and_deletions(
     assert "Mine" not in answer(page, "Cancel") + str(page.evaluate(stored))
 
 
+def show_routes(page: Any) -> dict[str, complex]:
+    """Build a picture in two steps, so that a fresh layout would place its nodes differently."""
+    clear(page)
+    expand(page, "Sturup", "1", "ROUTE, outgoing")
+    expand(page, "Schiphol", "1", "ROUTE, outgoing")
+    return positions(page)
+
+
+def reload_graph(page: Any) -> None:
+    log_in(page, page.url.partition("#")[0], "guest")
+    press(page, "Graph", "link")
+    page.locator(".place canvas").wait_for()
+    wait_for_rest(page)
+
+
+def test_undo_restores_the_arrangement(pages: dict[str, Any]) -> None:
+    page = pages["guest"]
+    before = show_routes(page)
+    press(page, "Clear")
+    press(page, "Undo")
+    assert positions(page) == before
+    expand(page, "Sturup", "any", "ROUTE, outgoing")
+    press(page, "Undo")
+    assert positions(page) == before
+
+
+@pytest.mark.slow
+def test_a_picture_survives_a_reload_that_cannot_read_it(pages: dict[str, Any]) -> None:
+    def drop_reads_by_id(route: Any) -> None:
+        if "()-[r]->() WHERE elementId(r) IN" in route.request.post_data:
+            route.abort()
+        else:
+            route.continue_()
+
+    page = pages["guest"]
+    before = show_routes(page)
+    page.route("**/query/v2", drop_reads_by_id)
+    reload_graph(page)
+    page.unroute("**/query/v2")
+    assert page.locator(".notes .error").is_visible()
+    assert positions(page) == before
+
+
+@pytest.mark.slow
+def test_a_reload_keeps_other_relationships_apart(pages: dict[str, Any]) -> None:
+    page = pages["guest"]
+    show_routes(page)
+    page.get_by_label("Other relationships").check()
+    wait_for_rest(page)
+    reload_graph(page)
+    assert "Drawn paler: 2 other relationships" in page.inner_text(".notes")
+    page.get_by_label("Other relationships").uncheck()
+    wait_for_rest(page)
+    assert drawn(page) == [4, 3]
+
+
 def test_layouts(page: Any) -> None:
     places = partial(laid_out, page)
     tree = [[1, 0], [1, 2], [2, 3], [2, 4]]

@@ -89,7 +89,8 @@ export class Explorer extends GraphPanel {
   }
 
   /** Replaces the picture with a saved one, whose elements are read from the database again. */
-  open({ name, style: { layout, colourKey, sizeKey, isScale }, nodes: places, links: linkIds }) {
+  open({ name, style, nodes: places, links: linkIds, withOthers }) {
+    const { layout, colourKey, sizeKey, isScale } = style;
     return this.change(async () => {
       const { model } = this;
       const placeOf = new Map(places.map(([id, x, y]) => [id, { x, y }]));
@@ -97,6 +98,7 @@ export class Explorer extends GraphPanel {
       const rows = await Promise.all(reads.map((statement) => this.#rows(statement)));
       const { nodes, links } = model.entitiesOf(rows.flat());
       Object.assign(model, { layout: "automatic", colourKey, sizeKey, isScale });
+      this.withOthers.checked = withOthers;
       model.steps.push({
         title: `Open ${name || "the last picture"}`,
         clears: true,
@@ -250,12 +252,13 @@ export class Explorer extends GraphPanel {
   #neighboursNote({ node, way, name, fetched, total }) {
     if (fetched >= total || this.model.hidden.has(node)) return null;
     const left = total - fetched;
+    const [noun, origin] = way.depth ? ["node", "reachable from"] : ["neighbour", "of"];
     return [
-      `Fetched: ${fetched.toLocaleString()} of ${counted(total, "neighbour")} of ${name}.`,
+      `Fetched: ${fetched.toLocaleString()} of ${counted(total, noun)} ${origin} ${name}.`,
       left > batchSize(way) &&
         !this.model.isFull &&
         linkButton(`${batchSize(way).toLocaleString()} more`, () => this.expand(node, way)),
-      this.offer("All neighbours", () => this.expand(node, way, left)),
+      this.offer(`All ${noun}s`, () => this.expand(node, way, left)),
     ];
   }
 

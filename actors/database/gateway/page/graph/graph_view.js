@@ -58,7 +58,12 @@ export class GraphView {
     if (draft) await panel.open(draft);
     if (this.#keepsPicture(totals)) return; // the user has gone on meanwhile
     this.#drawn = { panel, ...totals };
-    panel.picture.element.addEventListener("settled", () => updateDraft(panel));
+    // A draft that could not be read, as during an election, is kept for the next reload.
+    let keepsDraft = Boolean(draft) && !panel.model.steps.length;
+    panel.picture.element.addEventListener("settled", () => {
+      keepsDraft &&= !isEdited(panel);
+      if (!keepsDraft) updateDraft(panel);
+    });
     panel.show({ keepPlaces: true });
     this.place.replaceChildren(
       panel.size ? panel.element : h("p", { class: "card" }, "There are no nodes yet."),
@@ -66,10 +71,13 @@ export class GraphView {
   }
 }
 
+const isEdited = ({ model, picture }) =>
+  model.steps.length > 0 || picture.isPinned || model.layout !== "automatic";
+
 /** Keeps the picture for a reload, if the user has worked on it. */
-function updateDraft({ model, picture, saved }) {
-  const isEdited = model.steps.length > 0 || picture.isPinned || model.layout !== "automatic";
-  if (isEdited && model.drawnNodes.length) saved.storeDraft(model);
+function updateDraft(panel) {
+  const { model, saved } = panel;
+  if (isEdited(panel) && model.drawnNodes.length) saved.storeDraft(model);
   else saved.dropDraft();
 }
 

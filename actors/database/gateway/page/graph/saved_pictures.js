@@ -23,7 +23,8 @@ function pictureOf(model, name) {
     name,
     style: { layout, colourKey, sizeKey, isScale },
     nodes: model.drawnNodes.map((node) => [node.id, ...position(node)]),
-    links: model.drawnLinks.map((link) => link.id),
+    links: model.drawnLinks.filter((link) => !link.isOther).map((link) => link.id),
+    withOthers: model.drawnLinks.some((link) => link.isOther),
   };
 }
 

@@ -16,6 +16,7 @@ export class GraphPanel {
   #work = Promise.resolve(); // changes of the graph run one after another
   #failure = "";
   #arrangingStep; // the value of `model.arrangingStep` when the picture was last drawn
+  #arrangements = new WeakMap(); // for Undo, by arranging step; by the model before the first one
 
   /**
    * `remainder(model)` returns what the owner has not given to the panel, as {text, load}, or
@@ -42,13 +43,14 @@ export class GraphPanel {
       undo: () => this.undoButton.click(),
     });
     this.picture = picture;
+    picture.element.addEventListener("settled", () => this.#rememberArrangement());
     this.search = h("input", {
       type: "search",
       placeholder: "Find in this graph",
       "aria-label": "Find in this graph",
       oninput: () => this.#find(),
     });
-    this.undoButton = button("Undo", () => this.change(() => this.model.steps.pop()));
+    this.undoButton = button("Undo", () => this.change(() => this.#undo()));
     const buttons = h(
       "div",
       { class: "bar end" },
@@ -112,6 +114,27 @@ export class GraphPanel {
   keepPlacesOf(nodes) {
     this.#arrangingStep = this.model.arrangingStep;
     this.picture.adopt(nodes, this.model.drawnLayout);
+  }
+
+  #rememberArrangement() {
+    const { layout, colourKey, sizeKey, isScale, drawnNodes } = this.model;
+    // An arrangement that the user has not worked on is simply computed again.
+    const pinned = this.picture.isPinned ? drawnNodes : [];
+    this.#arrangements.set(this.#arrangingStep ?? this.model, {
+      style: { layout, colourKey, sizeKey, isScale },
+      places: new Map(pinned.map((node) => [node, { x: node.x, y: node.y }])),
+    });
+  }
+
+  /** Removes the last step. If that step replaced the arrangement, restores the earlier one. */
+  #undo() {
+    const { model } = this;
+    model.steps.pop();
+    const earlier = this.#arrangements.get(model.arrangingStep ?? model);
+    if (!earlier || model.arrangingStep === this.#arrangingStep) return;
+    Object.assign(model, earlier.style);
+    for (const [node, place] of earlier.places) Object.assign(node, place);
+    if (earlier.places.size) this.keepPlacesOf([...earlier.places.keys()]);
   }
 
   #update() {
@@ -189,7 +212,7 @@ export class GraphPanel {
   // ----------------------------------------------------------------- what is left out
 
   #showNotes() {
-    const { hidden, steps, layout, drawnNodes } = this.model;
+    const { hidden, steps, drawnLayout: layout, drawnNodes } = this.model;
     const unhide = () =>
       this.change(() => steps.push({ title: "Show the hidden nodes", nodes: [...hidden] }));
     const unplaced =
