@@ -182,20 +182,25 @@ def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
     if write_set.triggers:
         annexes += [(_TRIGGER_CHANGE, encode_change(change)) for change in write_set.triggers]
     out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
-    write_column = _write_matrix_or_vector if matrices and not write_set.capture else write_vector
+    writer: _MatrixWriter | None = None
+    matrix_bytes = 0
     for step in steps:
         try:
             if type(step) in ENTITY_CHANGES:
                 _write_change(out, step)
+            elif matrices and not write_set.capture:
+                writer = writer or _MatrixWriter()
+                _write_operation(out, step, writer.write_column)
+                matrix_bytes = writer.size_bytes
             else:
-                _write_operation(out, step, write_column)
+                _write_operation(out, step, write_vector)
         except struct.error as error:
             raise LimitError(
                 f"a name, list or number of this transaction is too large to be written: {error}"
             ) from error
-        if len(out) > WRITE_SET_BYTES_MAX:
+        if len(out) + matrix_bytes > WRITE_SET_BYTES_MAX:
             raise write_set_too_large()
-    if len(out) > WRITE_SET_BYTES_MAX // _MATRIX_EXPANSION and has_matrices(out):
+    if len(out) + matrix_bytes > WRITE_SET_BYTES_MAX // _MATRIX_EXPANSION and has_matrices(out):
         # Encode again without matrices. A logged write set must also fit the size limit in version
         # 1, and this one might not.
         return encode(write_set)
@@ -203,6 +208,8 @@ def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
         out.append(tag)
         out += _U32.pack(len(data))
         out += data
+    if writer is not None and matrix_bytes:
+        return writer.joined(out)
     out += _U32.pack(zlib.crc32(out))
     return bytes(out)
 
@@ -341,15 +348,35 @@ def _write_ids(out: bytearray, ids: IntArray) -> None:
     out += ids.astype("<u4" if narrow else "<i8").tobytes()
 
 
-def _write_matrix_or_vector(out: bytearray, vector: Vector) -> None:
-    """Append a column, as a matrix if possible. A matrix sets the header's version to 2."""
-    if not isinstance(vector, FloatLists) or (matrix := vector.as_float32()) is None:
-        write_vector(out, vector)
-        return
-    out[len(_MAGIC)] = MATRIX_VERSION
-    out += _VECTOR.pack(_MATRIX_KIND, 0) + _U32.pack(vector.width)
-    out += vector.null_mask().tobytes()
-    out += matrix.astype("<f4", copy=False).ravel().data
+class _MatrixWriter:
+    """Writes the matrices of one write set. Their numbers are copied only once, by ``joined``."""
+
+    def __init__(self) -> None:
+        self.size_bytes = 0
+        self._numbers: list[tuple[int, memoryview]] = []  # each with its position in the output
+
+    def write_column(self, out: bytearray, vector: Vector) -> None:
+        """Append a column, as a matrix if possible. A matrix sets the header's version to 2."""
+        if not isinstance(vector, FloatLists) or (matrix := vector.as_float32()) is None:
+            write_vector(out, vector)
+            return
+        out[len(_MAGIC)] = MATRIX_VERSION
+        out += _VECTOR.pack(_MATRIX_KIND, 0) + _U32.pack(vector.width)
+        out += vector.null_mask().tobytes()
+        self._numbers.append((len(out), matrix.astype("<f4", copy=False).ravel().data))
+        self.size_bytes += matrix.nbytes
+
+    def joined(self, out: bytearray) -> bytes:
+        """Return ``out`` with the numbers inserted, followed by the checksum."""
+        view, start, pieces = memoryview(out), 0, list[memoryview]()
+        for position, numbers in self._numbers:
+            pieces += view[start:position], numbers
+            start = position
+        pieces.append(view[start:])
+        checksum = 0
+        for piece in filter(len, pieces):
+            checksum = zlib.crc32(piece, checksum)
+        return b"".join([*pieces, _U32.pack(checksum)])
 
 
 def write_vector(out: bytearray, vector: Vector) -> None:

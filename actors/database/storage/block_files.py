@@ -35,8 +35,6 @@ SYNC_BYTES = 8 * 2**20
 # Small blocks are written, and read back, in portions of this size. Each system call lets go of the
 # interpreter's lock, and a busy server takes milliseconds to return it.
 _PORTION_BYTES = 128 * 1024
-# Writing copies its bytes three times, so a large block is written in pieces of this size.
-_COPIED_BYTES = 2**20
 _SUFFIX = ".blocks"
 
 Place: TypeAlias = tuple[bytes, int, int, int]  # a block's name, file, offset and size
@@ -232,11 +230,15 @@ class BlockWriter:
         if self._file is None:
             self._file = self._disk.append(self._path)
         offset, self.size = self.size, self.size + padded(len(data))
-        for start in range(0, padded(len(data)), _COPIED_BYTES):
-            piece = data[start : start + _COPIED_BYTES]
-            self._unwritten += piece.ljust(padded(len(piece)), b"\0")
-            if len(self._unwritten) >= _PORTION_BYTES:
-                self._write()
+        if len(data) >= _PORTION_BYTES:  # a large block is written without a copy
+            self._write()
+            self._file.write(data)
+            self._parity.add(data)
+        else:
+            self._unwritten += data
+        self._unwritten += bytes(padded(len(data)) - len(data))
+        if len(self._unwritten) >= _PORTION_BYTES:
+            self._write()
         if self.size - self._synced >= SYNC_BYTES:
             self._write()
             self._file.sync()

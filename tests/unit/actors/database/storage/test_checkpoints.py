@@ -17,7 +17,7 @@ from msgspec import Raw
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, NoDiskRoom
-from rayft.actors.database.storage import block_table, merging
+from rayft.actors.database.storage import block_table, compaction, merging
 from rayft.actors.database.storage.block_files import padded
 from rayft.actors.database.storage.checkpoint import Checkpoint, CheckpointManifest
 from rayft.actors.database.storage.disk import FileDisk
@@ -250,6 +250,11 @@ def test_files_and_their_garbage_and_the_work_stay_bounded() -> None:
         assert len(sizes) <= merging.SMALL_PARTS + merging.SMALL_FILES_MAX + 1
         assert sum(sizes.values()) <= 2.5 * len(homes) * block
     assert 0 < moved < 4 * written
+
+
+def test_the_first_files_of_a_bulk_load_are_not_written_twice() -> None:
+    sizes = dict.fromkeys(range(40), compaction.BULK_BYTES_MIN)
+    assert not merging.blocks_to_move(sizes, sizes, lambda n: [(b"", n, 0, sizes[n])], sizes[0])
 
 
 # --- Damage ---------------------------------------------------------------------------------------
