@@ -29,7 +29,12 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.index.bit_codes import Floats
-from rayft.graph.storage.index.centroids import Centroids, estimate_population, train_centroids
+from rayft.graph.storage.index.centroids import (
+    Centroids,
+    ReadVectors,
+    estimate_population,
+    train_centroids,
+)
 from rayft.graph.storage.index.search_entries import (
     Contents,
     Filling,
@@ -190,7 +195,7 @@ class VectorIndex(SearchIndex):
             for owners, vectors, stored in self.read(root, ids[start : start + BATCH_ROWS]):
                 if (length := vectors.shape[1]) not in builders:
                     is_large = length in centres and len(ids) >= _LISTED_ROWS_MIN
-                    centroids = self._centroids(root, length, others) if is_large else None
+                    centroids = self._centroids(root, length, others, ids) if is_large else None
                     builders[length] = SegmentBuilder(length, centres.get(length), centroids)
                 builders[length].add(owners, vectors, stored)
         return tuple(
@@ -198,20 +203,21 @@ class VectorIndex(SearchIndex):
         )
 
     def _centroids(
-        self, root: Contents, length: int, others: Sequence[LiveSegment]
+        self, root: Contents, length: int, others: Sequence[LiveSegment], ids: IntArray
     ) -> tuple[SegmentPage, Centroids] | None:
-        """Find or train the centroids for a new segment. Returns None if the index is small."""
+        """Find or train the centroids for a new segment of ``ids``; None if the index is small."""
         if root.live_max(self) < _LISTED_POPULATION_MIN:
             return None
         read = partial(self._read_length, root, length)
+        alike = [part for part in others if segment_of(part).dimensions == length]
+        # The segments' sizes usually settle the question, without a scan of all members.
+        if found := _current_centroids(alike, read, len(ids) + sum([part.size for part in alike])):
+            return found
         members = root.members_between(self.info, 0, sys.maxsize)
         if (population := estimate_population(read, members)) < _LISTED_POPULATION_MIN:
             return None
-        for page, segment in {each.centroid_page: each for each in map(segment_of, others)}.items():
-            if page is not None and segment.dimensions == length and not segment.is_damaged:
-                with suppress(DamagedSegmentError):  # a refresh replaces the segment
-                    if segment.centroids().is_current(read, population):
-                        return page, segment.centroids()
+        if found := _current_centroids(alike, read, population):
+            return found
         centroids = train_centroids(read, members, population)
         return None if centroids is None else (SegmentPage(centroids.encode()), centroids)
 
@@ -254,6 +260,18 @@ class VectorIndex(SearchIndex):
             found += [part for part in ascending if part.segment not in replaced]
             found += self.rewritten(root, due, [*others, *ascending]) if due else ()
         return tuple(found)
+
+
+def _current_centroids(
+    parts: Sequence[LiveSegment], read: ReadVectors, population: int
+) -> tuple[SegmentPage, Centroids] | None:
+    """Find centroids of some part that still represent an index of ``population`` vectors."""
+    for page, segment in {each.centroid_page: each for each in map(segment_of, parts)}.items():
+        if page is not None and not segment.is_damaged:
+            with suppress(DamagedSegmentError):  # a refresh replaces the segment
+                if segment.centroids().is_current(read, population):
+                    return page, segment.centroids()
+    return None
 
 
 def _due_parts(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSegment]:
