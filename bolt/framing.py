@@ -17,10 +17,13 @@ from struct import Struct
 
 from rayft.bolt.errors import RemoteProtocolError
 
-__all__ = ["CHUNK_BYTES_MAX", "Deframer", "frame", "frame_parts"]
+__all__ = ["CHUNK_BYTES_MAX", "Deframer", "frame", "framed_pieces"]
 
 CHUNK_BYTES_MAX = 0xFFFF
 _END = b"\x00\x00"
+# Received pieces of at least this size are kept as views until their message is complete. Smaller
+# ones are copied, so that tiny chunks cannot multiply a message's memory.
+_VIEW_BYTES_MIN = 16 * 1024
 _read_size = Struct(">H").unpack_from
 
 
@@ -29,14 +32,14 @@ def frame(message: bytes) -> bytes:
     size = len(message)
     if size <= CHUNK_BYTES_MAX:
         return size.to_bytes(2, "big") + message + _END
-    return frame_parts([message])
+    return b"".join(framed_pieces([message]))
 
 
-def frame_parts(parts: Sequence[bytes]) -> bytes:
-    """Like ``frame`` for the concatenation of some parts, which are copied only once."""
+def framed_pieces(parts: Sequence[bytes]) -> list[bytes | memoryview]:
+    """Frame the message that consists of ``parts``, without a copy. The caller joins the pieces."""
     left = sum(map(len, parts))
     if left <= CHUNK_BYTES_MAX:
-        return b"".join([left.to_bytes(2, "big"), *parts, _END])
+        return [left.to_bytes(2, "big"), *parts, _END]
     pieces: list[bytes | memoryview] = []
     room = 0  # the free bytes in the current chunk
     for part in parts:
@@ -48,7 +51,7 @@ def frame_parts(parts: Sequence[bytes]) -> bytes:
                 pieces.append(room.to_bytes(2, "big"))
             pieces.append(piece := rest[:room])
             rest, room = rest[room:], room - len(piece)
-    return b"".join([*pieces, _END])
+    return [*pieces, _END]
 
 
 class Deframer:
@@ -58,20 +61,21 @@ class Deframer:
     still handed out, so that their answers go out before the connection is closed.
     """
 
-    __slots__ = ("_header", "_message", "_missing", "failure", "message_bytes_max")
+    __slots__ = ("_header", "_missing", "_pieces", "_size", "failure", "message_bytes_max")
 
     def __init__(self, message_bytes_max: int) -> None:
         self.message_bytes_max = message_bytes_max
         self.failure: RemoteProtocolError | None = None
         self._header = b""  # the first byte of a chunk's size, until the second one arrives
         self._missing = 0  # the bytes that the current chunk still lacks
-        # The bytes of an incomplete message.
-        self._message = bytearray()
+        # The bytes of an incomplete message, and their number.
+        self._pieces: list[bytearray | memoryview] = []
+        self._size = 0
 
     @property
     def mid_message(self) -> bool:
         """Whether bytes of an unfinished message are held."""
-        return bool(self._header or self._missing or self._message)
+        return bool(self._header or self._missing or self._pieces)
 
     def receive(self, data: bytes) -> list[bytes]:
         """The messages that ``data`` completes, in order."""
@@ -80,31 +84,41 @@ class Deframer:
             return messages
         if self._header:
             data, self._header = self._header + data, b""
-        partial, at, end = self._message, 0, len(data)
+        data, partial, at, end = bytes(data), self._pieces, 0, len(data)
         if self._missing:
             at = min(self._missing, end)
-            partial += memoryview(data)[:at]
+            self._keep(memoryview(data)[:at])
             self._missing -= at
-        data, may_exceed = bytes(data), self.message_bytes_max < CHUNK_BYTES_MAX
+        may_exceed = self.message_bytes_max < CHUNK_BYTES_MAX
         while (start := at + 2) <= end:
             (size,) = _read_size(data, at)
             stop = start + size
-            if (may_exceed or partial) and len(partial) + size > self.message_bytes_max:
-                self._fail(len(partial) + size)
+            if (may_exceed or partial) and self._size + size > self.message_bytes_max:
+                self._fail(self._size + size)
                 return messages
             if size and not partial and data.startswith(_END, stop):  # a message of one chunk
                 messages.append(data[start:stop])
                 stop += 2
             elif size:
-                partial += memoryview(data)[start:stop]
+                self._keep(memoryview(data)[start:stop])
                 self._missing = max(stop - end, 0)
             elif partial:
-                messages.append(bytes(partial))
+                messages.append(b"".join(partial))
                 partial.clear()
+                self._size = 0
             at = stop
         if at < end:
             self._header = data[at:]
         return messages
+
+    def _keep(self, piece: memoryview) -> None:
+        self._size += len(piece)
+        if len(piece) >= _VIEW_BYTES_MIN:
+            self._pieces.append(piece)
+        elif self._pieces and isinstance(last := self._pieces[-1], bytearray):
+            last.extend(piece)
+        else:
+            self._pieces.append(bytearray(piece))
 
     def _fail(self, size: int) -> None:
         self.failure = RemoteProtocolError(
@@ -112,4 +126,4 @@ class Deframer:
             f"{self.message_bytes_max} bytes: send the work in smaller batches "
             "(before authentication the limit is lower)"
         )
-        self._message.clear()
+        self._pieces.clear()

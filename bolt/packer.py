@@ -26,7 +26,7 @@ from rayft.bolt.errors import EncodingError
 from rayft.bolt.limits import PACK_DEPTH_MAX
 from rayft.bolt.packstream import Structure
 
-__all__ = ["FieldsFunction", "PackTable", "Packer", "list_header", "pack"]
+__all__ = ["FieldsFunction", "PackTable", "Packer", "bytes_header", "list_header", "pack"]
 
 # Packs a value of one type; the second argument is how many levels of containers may still follow.
 PackFunction = Callable[[Any, int], bytes]
@@ -75,6 +75,11 @@ _NULL, _FALSE, _TRUE = b"\xc0", b"\xc2", b"\xc3"
 def list_header(size: int) -> bytes:
     """The marker, and size where it needs one, of a list of ``size`` items."""
     return _LIST_HEADERS[size] if size < 0x100 else _header(0x90, 0xD4, size)
+
+
+def bytes_header(size: int) -> bytes:
+    """The marker and size of a byte array."""
+    return _header(None, 0xCC, size)
 
 
 def _pack_null(_value: None, _depth: int) -> bytes:
@@ -143,7 +148,7 @@ def _pack_str(value: str, _depth: int) -> bytes:
 
 
 def _pack_bytes(value: bytes | bytearray, _depth: int) -> bytes:
-    return _header(None, 0xCC, len(value)) + value
+    return bytes_header(len(value)) + value
 
 
 def _pack_uuid(value: UUID, _depth: int) -> bytes:
@@ -336,7 +341,10 @@ class Packer:
         size = len(value)
         parts = [_MAP_HEADERS[size] if size < 0x100 else _header(0xA0, 0xD8, size)]
         for key, item in value.items():
-            parts += keys.get(key) or _pack_key(key), table[type(item)](item, below)
+            if (kind := type(item)) is bytes:  # may be large, so only the join copies it
+                parts += keys.get(key) or _pack_key(key), bytes_header(len(item)), item
+            else:
+                parts += keys.get(key) or _pack_key(key), table[kind](item, below)
         return b"".join(parts)
 
     def _pack_structure(self, value: Structure, depth: int) -> bytes:

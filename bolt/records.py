@@ -9,14 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from functools import lru_cache
+from itertools import chain
 from typing import Any
 
 from rayft.bolt.errors import LocalProtocolError, PackStreamError
-from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame, frame_parts
+from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame, framed_pieces
 from rayft.bolt.hydration import graph_hook, packer_for, parameter_hook
 from rayft.bolt.limits import AUTHENTICATED, PACK_DEPTH_MAX, RESULTS, Limits
 from rayft.bolt.messages import Failure, Ignored, Record, RequestTag, ResponseTag, Success
-from rayft.bolt.packer import list_header, pack
+from rayft.bolt.packer import bytes_header, list_header, pack
 from rayft.bolt.packstream import Structure, unpack
 from rayft.bolt.status import gql_failure
 from rayft.bolt.versions import Dialect
@@ -57,15 +58,20 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
         if small is not None:
             return small
     pack_column = packer_for(dialect).pack_column
-    cells = [pack_column(column) for column in columns]
+    if len(columns) and _has_large_bytes(last := columns[-1]):
+        # Headers and contents stay apart, so that only the final join copies the contents.
+        cells = [*map(pack_column, columns[:-1]), [bytes_header(len(one)) for one in last], [*last]]
+    else:
+        cells = [pack_column(column) for column in columns]
     if any(len(column) != count for column in cells):
         lengths = [len(column) for column in cells]
         raise LocalProtocolError(f"columns of {lengths} values cannot make {count} rows")
-    head = _RECORD + list_header(len(cells))
+    head = _RECORD + list_header(len(columns))
     if not cells:
         return frame(head) * count
-    if count and len(cells[-1][-1]) > CHUNK_BYTES_MAX:  # avoid copies of large values
-        return b"".join([frame_parts([head, *row]) for row in zip(*cells, strict=True)])
+    if len(cells) > len(columns) or (count and len(cells[-1][-1]) > CHUNK_BYTES_MAX):
+        rows = [framed_pieces([head, *row]) for row in zip(*cells, strict=True)]
+        return b"".join(chain.from_iterable(rows))
     bodies = cells[0] if len(cells) == 1 else list(map(b"".join, zip(*cells, strict=True)))
     heads = _heads(len(cells))
     try:
@@ -74,6 +80,13 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
         return b"".join([frame(head + body) for body in bodies])
     parts.append(b"")
     return _END.join(parts)
+
+
+def _has_large_bytes(column: Sequence[Any]) -> bool:
+    """Whether a column has only byte arrays, and one of them needs several chunks."""
+    if not len(column) or type(column[0]) is not bytes:
+        return False
+    return set(map(type, column)) == {bytes} and max(map(len, column)) > CHUNK_BYTES_MAX
 
 
 def _of_small_integers(values: list[Any]) -> bytes | None:
@@ -122,9 +135,9 @@ def success_prefix(metadata: dict[str, Any], last_key: str, dialect: Dialect) ->
     return _SUCCESS + packer_for(dialect).pack({**metadata, last_key: None})[:-1]
 
 
-def encode_request(tag: RequestTag, *fields: bytes) -> bytes:
-    """A client's request, framed; ``fields`` are packed already."""
-    return frame_parts([bytes((0xB0 + len(fields), tag)), *fields])
+def encode_request(tag: RequestTag, *fields: bytes, then: bytes = b"") -> bytes:
+    """A client's request, framed and followed by ``then``; ``fields`` are packed already."""
+    return b"".join([*framed_pieces([bytes((0xB0 + len(fields), tag)), *fields]), then])
 
 
 def decode_parameters(

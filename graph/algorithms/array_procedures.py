@@ -32,9 +32,13 @@ __all__ = ["ARRAY_PROCEDURES"]
 FAN_OUT_MAX: Final = 1_000
 # The maximum length of a random walk. Each step has a fixed cost, even with few walks.
 STEPS_MAX: Final = 100_000
-_PAGE_BYTES: Final = 1 << 20
+# Each page costs a round trip between the gateway and a query thread. Larger pages cause more
+# page faults.
+_PAGE_BYTES: Final = 2 << 20
 # The number of property values that are read between two checks of the time and memory limits.
+# Once the size of numeric values is known, each read fills a page, up to the second limit.
 _FEATURE_ROWS: Final = 4_096
+_FEATURE_ROWS_MAX: Final = 16_384
 _OUTPUTS: Final = (("name", "string"), ("type", "string"), ("shape", "any"), ("data", "any"))
 
 Options = dict[str, Any]
@@ -116,7 +120,8 @@ def _with_features(
     for entity, ids in ((NODE, nodes), (RELATIONSHIP, edges)):
         for key in _names(options, f"{entity}Features") or ():
             left, of_nodes, presence = ids, entity == NODE, []
-            while len(page := left[:_FEATURE_ROWS]):
+            count = _FEATURE_ROWS
+            while len(page := left[:count]):
                 if call.root.may_be_large(key, of_nodes=of_nodes):
                     page = page[: call.root.rows_that_fit(page, of_nodes=of_nodes)]
                 is_present, values = _feature(call.root, entity, key, page)
@@ -124,6 +129,8 @@ def _with_features(
                 presence.append(is_present)
                 if len(values):
                     yield f"{entity} {key}", values
+                if values.size and not values.dtype.hasobject:
+                    count = min(_page_rows(values), _FEATURE_ROWS_MAX)
                 left = left[len(page) :]
             if presence:
                 yield f"has {entity} {key}", np.concatenate(presence)
@@ -162,7 +169,7 @@ def _pages(
         raise CypherArgumentError("The options must be a map.")
     rows, size = list[tuple[Any, ...]](), 0
     for name, whole in arrays(call, options):
-        count = max(1, _PAGE_BYTES // max(1, whole[:1].nbytes))
+        count = _page_rows(whole)
         for start in range(0, max(1, len(whole)), count):
             call.budget.check()
             page = _narrowed(name, whole[start : start + count])
@@ -174,6 +181,11 @@ def _pages(
                 rows, size = [], 0
     if rows:
         yield _chunk(rows)
+
+
+def _page_rows(values: Array) -> int:
+    """The number of an array's rows that fill a page."""
+    return -(-_PAGE_BYTES // max(1, values[:1].nbytes))
 
 
 def _narrowed(name: str, page: Array) -> Array:

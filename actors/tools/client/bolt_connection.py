@@ -219,7 +219,7 @@ class BoltConnection:
         size = _HEAD_BYTES + len(text) + len(parameters) + len(fields)
         if size > AUTHENTICATED.message_bytes_max and self.is_rayft:
             raise Refused(Failure(codes.REQUEST_INVALID, _TOO_LARGE.format(size)))
-        self._send(encode_request(RequestTag.RUN, text, parameters, fields) + _pull(count, qid))
+        self._send(encode_request(RequestTag.RUN, text, parameters, fields, then=_pull(count, qid)))
 
     def pull(self, count: int, qid: int) -> None:
         """Send PULL for more rows of a result. One answer follows."""

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.bolt import PREFERENCE, PROTOCOLS, RemoteProtocolError, encode_records
-from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame, frame_parts
+from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame, framed_pieces
 from rayft.bolt.handshake import (
     MAGIC,
     MANIFEST,
@@ -259,7 +259,16 @@ def test_rows_of_all_lengths_are_framed(sizes: list[int], columns: int) -> None:
 @pytest.mark.parametrize("step", [999, 65_537, 65_538])
 def test_a_message_in_parts_arrives_whole_in_any_pieces(sizes, step):
     parts = [bytes([number]) * size for number, size in enumerate(sizes)]
-    data, deframer = 2 * frame_parts(parts), Deframer(1 << 20)
+    data, deframer = 2 * b"".join(framed_pieces(parts)), Deframer(1 << 20)
     pieces = [deframer.receive(data[at : at + step]) for at in range(0, len(data), step)]
     assert [message for piece in pieces for message in piece] == 2 * [b"".join(parts)]
     assert not deframer.mid_message
+
+
+@pytest.mark.parametrize("sizes", [[70_000], [0, 70_000, 300], [70_000, None], [None, 70_000]])
+@pytest.mark.parametrize("others", [0, 2])
+def test_rows_that_end_with_large_byte_arrays_are_framed(sizes, others):
+    arrays = [None if size is None else b"x" * size for size in sizes]
+    columns = [*[sizes] * others, arrays]
+    expected = [frame(b"\xb1\x71" + pack([*row])) for row in zip(*columns, strict=True)]
+    assert encode_records(columns, len(sizes), PROTOCOLS[5, 4].dialect) == b"".join(expected)
