@@ -34,7 +34,7 @@ from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
-from rayft.graph.cypher.statements.prepared import Prepared, Shape
+from rayft.graph.cypher.statements.prepared import Executable, Prepared, Shape
 from rayft.graph.cypher.syntax import Mode, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError
@@ -139,8 +139,8 @@ class Engine:
                     self._texts.popitem(last=False)
         return prepared
 
-    def small_read(self, text: str, root: Root) -> Prepared | None:
-        """Return the cached statement if it is a read that runs wholly as generated code.
+    def planned_read(self, text: str, root: Root) -> tuple[Prepared, Executable] | None:
+        """Return a cached read with its plan, unless it calls procedures or users' functions.
 
         This only looks into the caches: it takes no lock, and parses and plans nothing.
         """
@@ -149,7 +149,7 @@ class Engine:
             return None
         shape = found.shape
         plan = None if shape.analysed.calls or shape.analysed.functions else shape.planned(root)
-        return found if plan and plan.generated and plan.generated.stands_alone else None
+        return None if plan is None else (found, plan)
 
     def _forget(self) -> str:
         with self._lock:

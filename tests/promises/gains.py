@@ -45,6 +45,7 @@ CASES = {
     "lookup, generated code": (LOOKUP, 1, 60, *SERVER),
     "lookup, in a reader": (LOOKUP, 1, 60, NOT_DIRECT),
     "lookup, in the caller's thread": (LOOKUP, 1, 60),
+    "lookup, in the thread for short reads": (LOOKUP, 1, 60, (Engine, "code_generation", NEVER)),
     "updates, alone": (UPDATE, 16, 15, (intake, "CHAINED_MAX", 1)),
     "updates, chained": (UPDATE, 16, 15),
     "count, matrices": (COUNT, 1, 2, *SERVER),

@@ -248,6 +248,7 @@ OTHER_FIELDS = {
 }
 LEVELS = needs_no_majority_for_a_local_read, needs_a_majority_for_a_linearizable_read
 WRITING = "alone", "chained", "long write", "in batches", "in a trigger", "explicit", "run again"
+DIRECT = "in the caller's thread", "in the thread for short reads"
 NOT_PROMISED = {
     # Only a transaction in read mode has a level.
     **dict.fromkeys((*WRITING, "moved to the leader"), LEVELS),
@@ -262,20 +263,23 @@ NOT_PROMISED = {
         spills_what_does_not_fit,
     ),
     # The handle of ``rayft.open`` has no user and no peers, and such a read no transaction.
-    "in the caller's thread": (
-        *LEVELS,
-        knows_its_user,
-        hides_what_is_denied,
-        needs_the_rights_for_its_text,
-        needs_the_rights_for_a_text_within,
-        ends_when_it_is_terminated,
+    **dict.fromkeys(
+        DIRECT,
+        (
+            *LEVELS,
+            knows_its_user,
+            hides_what_is_denied,
+            needs_the_rights_for_its_text,
+            needs_the_rights_for_a_text_within,
+            ends_when_it_is_terminated,
+        ),
     ),
 }
 # These ways leave the statements of some promises to the operators, which must keep them.
 HANDED_OVER = {
     "generated code": (needs_the_rights_for_a_text_within, spills_what_does_not_fit),
     "chained": (hides_what_is_denied, spills_what_does_not_fit),
-    "in the caller's thread": (spills_what_does_not_fit,),
+    **dict.fromkeys(DIRECT, (spills_what_does_not_fit,)),
     "parts in threads": (needs_the_rights_for_a_text_within,),
     "parts in other processes": (knows_its_user, needs_the_rights_for_a_text_within),
 }
@@ -370,7 +374,8 @@ ENTRANCES = {
     "recording._begin": "explicit",
     "moving._adopt_read": "moved to its server",
     "helper._run": "parts in other processes",
-    "direct_reads._run": "in the caller's thread",
+    "direct_reads._run_operators": "in the thread for short reads",
+    "direct_reads._run_generated": "in the caller's thread",
     "tables.rows": "in a gateway",
 }
 NO_WAYS = {

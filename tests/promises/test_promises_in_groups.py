@@ -6,9 +6,9 @@ import pytest
 
 from tests.promises.further_group import GROUP
 from tests.promises.server import running
-from tests.promises.test_promises import CASES, HANDED_OVER, USERS, Check, fill
+from tests.promises.test_promises import CASES, DIRECT, HANDED_OVER, USERS, Check, fill
 
-ONLY_OPENED = "in the caller's thread"  # ``rayft.open`` has no groups
+ONLY_OPENED = DIRECT  # ``rayft.open`` has no groups
 
 
 @pytest.fixture(
@@ -27,6 +27,6 @@ def server(request, tmp_path_factory):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("way", "promise"), [case for case in CASES if case[0] != ONLY_OPENED])
+@pytest.mark.parametrize(("way", "promise"), [case for case in CASES if case[0] not in ONLY_OPENED])
 def test_a_statement_in_a_further_group(server, way, promise):
     promise(Check(server, way, promise in HANDED_OVER.get(way, ())))

@@ -245,14 +245,23 @@ def parts_in_other_processes(client, value):
     return _in_parts(client, value)
 
 
-def callers_thread(client, value):
+def _direct_read(method, client, value):
     """The usual way has to run the statement first, for which no node is enough."""
-    text = f"MATCH (n:Item) WHERE $all RETURN {value}"
-    client.generate_code()
+    text = f"MATCH (n:Item) WHERE $all RETURN {value} AS {method}"  # each way has its own plan
     for _ in range(2):
         client.handle.query(text, {"all": False}).all()
-    client.count(DirectReads, "_run")
+    client.count(DirectReads, method)
     return [row[0] for row in client.handle.query(text, {"all": True}, timeout=TIMEOUT_SECONDS)]
+
+
+def callers_thread(client, value):
+    client.generate_code()
+    return _direct_read("_run_generated", client, value)
+
+
+def read_thread(client, value):
+    client.patch.setattr(DirectReads, "_seconds_for_operators", lambda *_: TIMEOUT_SECONDS)
+    return _direct_read("_hand_over", client, value)
 
 
 def gateway(client, value):
@@ -280,5 +289,6 @@ WAYS: dict[str, Callable[[Client, str], list[Any]]] = {
     "parts in threads": parts_in_threads,
     "parts in other processes": parts_in_other_processes,
     "in the caller's thread": callers_thread,
+    "in the thread for short reads": read_thread,
     "in a gateway": gateway,
 }

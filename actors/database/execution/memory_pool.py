@@ -65,8 +65,8 @@ _MIB = 2**20
 # processes and a gateway.
 _MACHINE_PART = 0.9
 _OTHER_PROCESSES_BYTES = 384 * _MIB
-# The minimum interval between memory measurements for a statement whose memory use is not growing.
-_MEASURE_SECONDS = 0.002
+# Memory is measured again after this time, or once the loans have grown by this many bytes.
+_MEASURE_SECONDS, _UNMEASURED_BYTES_MAX = 0.002, 1 << 18
 # After returning memory or collecting garbage, that task pauses for this multiple of the time it
 # took. The second factor applies while memory is short.
 _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
@@ -215,6 +215,7 @@ class MemoryPool:
         self._trim = _Chore(self._return_pages, clock)
         self._collect = _Chore(process.collect, clock)
         self._measured_at = self._stopped_at = -inf
+        self._unmeasured_bytes = 0
         # The loans of aborted transactions, at the last sweep.
         self._ending: WeakSet[PoolLoan] = WeakSet()
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
@@ -284,11 +285,13 @@ class MemoryPool:
         if asking.stopped_bytes is not None:
             raise self._error(asking.stopped_bytes)
         now = self._clock()
-        if not more_bytes and now - self._measured_at < _MEASURE_SECONDS:
+        self._unmeasured_bytes += more_bytes
+        is_recent = now - self._measured_at < _MEASURE_SECONDS
+        if is_recent and (not more_bytes or self._unmeasured_bytes < _UNMEASURED_BYTES_MAX):
             return
         self._trim.due = True
         if self._excess(more_bytes) <= 0:
-            self._measured_at = now
+            self._measured_at, self._unmeasured_bytes = now, 0
             return
         self._release(_REST_TIMES_WHEN_SHORT)
         self._shrink_readers(self.readers_bytes - self._excess(more_bytes))

@@ -238,6 +238,7 @@ class InProcessDatabase:
             read_only=read_only,
         )
         self.direct_reads = DirectReads(self.server.assembly, own_log)
+        server_cleanup.callback(self.direct_reads.close)
         self.gateway.start(self.server)
 
     def _lock(self, path: Path) -> DataDirectory:

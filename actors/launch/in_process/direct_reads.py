@@ -1,39 +1,52 @@
-"""Runs a small read in the thread that asks for it, without Bolt and without the server's threads.
+"""Runs a repeated short read without Bolt, the gateway and the server loop.
 
-A direct read needs the newest committed version of the graph, which is immutable, and the generated
-code that earlier runs of the query have cached in the engine. In every other case, the read is
-declined without side effects and goes over Bolt as usual. So errors, warnings and slow statements
-are handled only on the usual path.
+A direct read needs the newest committed version of the graph, which is immutable, and the plan that
+earlier runs of the query have cached in the engine. In every other case, the read is declined
+without side effects and goes over Bolt as usual. So errors, warnings, large results and slow
+statements are handled only on the usual path.
 
-Ctrl-C may stop the caller wherever Python could also switch to another thread. So a direct read
-does only what threads may do side by side without a lock: it parses and plans nothing, runs no
-operator, procedure or user's function, opens no transaction and borrows no memory. The caches that
-it fills are published by single assignments, and their locks guard only estimates of their size.
+A read that is wholly generated code runs in the caller's thread. Ctrl-C may stop the caller
+wherever Python could also switch to another thread. So such a read does only what threads may do
+side by side without a lock: it parses and plans nothing, runs no operator, procedure or user's
+function, opens no transaction and borrows no memory. The caches that it fills are published by
+single assignments, and their locks guard only estimates of their size.
+
+A read that needs operators runs in the ``ReadThread``, if its earlier runs were short. Nobody can
+list or terminate that read, so it is declined after ``_SHORT_SECONDS_MAX``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple
+from functools import partial
+from typing import NamedTuple, NoReturn
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import OwnLog, use_own_log
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.execution.database import ServerDatabase, View
+from rayft.actors.database.execution.query_log import TEXTS_MAX, TextTotals
+from rayft.actors.database.execution.results import ROWS_BEFORE_COLUMNS
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.launch.in_process.read_thread import ReadThread
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters, encode_records
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
+from rayft.graph.result import Result
 
 __all__ = ["DIALECT", "DirectReads", "DirectResult"]
 
 DIALECT = DIALECTS[-1]  # the newest Bolt dialect, which the handle uses
 _CLUSTER = Request()  # a request without a user, which has the cluster's own privileges
+# The time limit of a read with operators, and the share of the statement's timeout that it may use.
+_SHORT_SECONDS_MAX, _TIMEOUT_SHARE_MAX = 0.1, 0.01
+# After such a read was declined, this many calls of its statement go over Bolt.
+_CALLS_AFTER_DECLINE = 1_000
 
 
 class DirectResult(NamedTuple):
@@ -41,13 +54,25 @@ class DirectResult(NamedTuple):
 
     fields: tuple[str, ...]
     records: bytes  # encoded as Bolt messages, so that the values equal those of a read over Bolt
+    rows: int
     database: str
     log_index: int  # the log index of the state that was read
     seconds: float
 
 
+class _Read(NamedTuple):
+    """One call of a statement, with the state that it reads."""
+
+    context: StatementContext
+    database: ServerDatabase
+    view: View
+    prepared: Prepared
+    values: bytes  # the encoded parameters
+    totals: TextTotals
+
+
 class DirectReads:
-    """Runs small reads in the calling thread. Thread-safe.
+    """Runs short reads while the calling thread waits. Thread-safe.
 
     The reads have the privileges of the cluster itself, like every handle of ``rayft.open``.
     """
@@ -56,6 +81,12 @@ class DirectReads:
         self._executor = assembly.executor
         self._replica = assembly.replica
         self._own_log = own_log
+        self._thread = ReadThread()
+        # For each declined statement, the number of calls from which it is tried again.
+        self._retry_at: dict[str, int] = {}
+
+    def close(self) -> None:
+        self._thread.stop()
 
     def run(
         self, text: str, parameters: Callable[[], bytes], name: str | None, bookmark: int, ms: int
@@ -65,46 +96,92 @@ class DirectReads:
         ``parameters()`` returns the encoded query parameters. ``name`` is the database, or None for
         the home database.
         """
+        executor = self._executor
         try:
-            database = self._executor.databases.named(name or DEFAULT_DATABASE)
+            database = executor.databases.named(name or DEFAULT_DATABASE)
             view = database.leader_view  # the view is replaced before a write is acknowledged
             if view is None or not database.is_available or bookmark > self._replica.applied_index:
                 return None
-            context = self._executor.binder.context(_CLUSTER, database.record)
-            if (prepared := context.engine.small_read(text, view.root)) is None:
+            context = executor.binder.context(_CLUSTER, database.record)
+            if (planned := context.engine.planned_read(text, view.root)) is None:
                 return None
-            values = parameters()
-            if len(values) > limits.SHORT_REQUEST_BYTES_MAX:
+            prepared, plan = planned
+            totals = executor.query_log.totals_of(executor.binder.bind(context, prepared))
+            if totals is None:
                 return None
-            before = use_own_log(self._own_log)  # the thread that finds a damaged block logs it
-            try:
-                return self._run(context, database, view, prepared, values, ms)
-            finally:
-                use_own_log(before)
+            seconds = executor.settings.seconds(ms)
+            is_generated = plan.generated is not None and plan.generated.stands_alone
+            if not is_generated:
+                seconds = self._seconds_for_operators(totals, seconds)
+                if prepared.is_parallel or not seconds:
+                    return None
+            if len(values := parameters()) > limits.SHORT_REQUEST_BYTES_MAX:
+                return None
+            read = _Read(context, database, view, prepared, values, totals)
+            result = (self._run_generated if is_generated else self._hand_over)(read, seconds)
         except (GraphError, BoltError, RayftError):
             return None
+        if result is not None:
+            totals.add_small(result.rows, result.seconds, 0.0)
+        return result
 
-    def _run(
-        self,
-        context: StatementContext,
-        database: ServerDatabase,
-        view: View,
-        prepared: Prepared,
-        values: bytes,
-        ms: int,
-    ) -> DirectResult | None:
-        executor = self._executor
-        settings, clock = executor.settings, executor.runtime.clock
-        bound = executor.binder.bind(context, prepared)
-        if (totals := executor.query_log.totals_of(bound)) is None:
+    def _seconds_for_operators(self, totals: TextTotals, timeout: float) -> float:
+        """The time limit for a read with operators; 0 unless it is likely to be short and small."""
+        slow_seconds, calls = self._executor.settings.slow_seconds, totals.calls
+        seconds = min(_SHORT_SECONDS_MAX, _TIMEOUT_SHARE_MAX * timeout, slow_seconds)
+        if 2 * totals.seconds > calls * seconds or totals.rows > calls * ROWS_BEFORE_COLUMNS:
+            return 0.0
+        is_due = calls >= self._retry_at.get(totals.query, 0)
+        return seconds if is_due and self._thread.is_free else 0.0
+
+    def _run_generated(self, read: _Read, seconds: float) -> DirectResult | None:
+        began = read.database.used_at = self._executor.runtime.clock()
+        before = use_own_log(self._own_log)  # the thread that finds a damaged block logs it
+        try:
+            work = read.context.limited(deadline_s=began + seconds).new_transaction(read.view.root)
+            result = work.run_small(read.prepared, decode_parameters(read.values, DIALECT))
+            return None if result is None else self._encoded(read, result, began)
+        finally:
+            use_own_log(before)
+
+    def _hand_over(self, read: _Read, seconds: float) -> DirectResult | None:
+        began = read.database.used_at = self._executor.runtime.clock()
+        result = self._thread.call(partial(self._run_operators, read, began, seconds), seconds)
+        if result is None:
+            if len(self._retry_at) >= TEXTS_MAX:
+                self._retry_at = {}
+            self._retry_at[read.totals.query] = read.totals.calls + _CALLS_AFTER_DECLINE
+        return result
+
+    def _run_operators(self, read: _Read, began: float, seconds: float) -> DirectResult | None:
+        context = read.context.limited(
+            deadline_s=began + seconds,
+            memory=self._executor.memory,
+            authorize=_refuse_call,
+            temporary_files=None,
+        )
+        work = context.new_transaction(read.view.root)
+        result = work.run(read.prepared, decode_parameters(read.values, DIALECT))
+        # Most warnings are known before the first row is computed.
+        return None if result.notifications else self._encoded(read, result, began)
+
+    def _encoded(self, read: _Read, result: Result, began: float) -> DirectResult | None:
+        """Encode all rows. Returns None if the result should be streamed, or has a warning."""
+        rows, records = 0, b""
+        for count, columns in result.chunks():
+            rows += count
+            is_large = rows > ROWS_BEFORE_COLUMNS or len(records) > limits.REPLY_BYTES_MAX
+            if is_large and result.held is None:
+                return None
+            records += encode_records(columns, count, DIALECT) if count else b""
+        if result.notifications:
             return None
-        began = database.used_at = clock()
-        work = context.limited(deadline_s=began + settings.seconds(ms)).new_transaction(view.root)
-        result = work.run_small(prepared, decode_parameters(values, DIALECT))
-        if result is None or result.notifications or result.held is None:
-            return None
-        count, columns = result.held[0] if result.held else (0, [])
-        records = encode_records(columns, count, DIALECT) if count else b""
-        seconds = clock() - began
-        totals.add_small(count, seconds, 0.0)
-        return DirectResult(prepared.fields, records, database.name, view.index, seconds)
+        seconds = self._executor.runtime.clock() - began
+        return DirectResult(
+            read.prepared.fields, records, rows, read.database.name, read.view.index, seconds
+        )
+
+
+def _refuse_call(*_: object) -> NoReturn:
+    """Stop a read before it opens a file or calls code, since a declined read runs twice."""
+    raise RayftError("A direct read must have no effect outside of the graph.")

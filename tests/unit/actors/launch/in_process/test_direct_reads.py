@@ -5,11 +5,17 @@ from __future__ import annotations
 import datetime
 import itertools
 import sys
+import threading
+from dataclasses import replace
 
 import pytest
 
 import rayft
+from rayft.actors.launch.in_process import direct_reads
+from rayft.actors.launch.in_process.read_thread import ReadThread
 from rayft.actors.tools.client.bolt_connection import BoltConnection
+from rayft.graph.cypher.codegen import NEVER
+from rayft.graph.engine import Engine
 
 LOOKUP = "MATCH (p:Person {id: $id}) RETURN p.name"
 FRIENDS = "MATCH (p:Person {id: $id})-[k:KNOWS]->(f) RETURN p, k, f, f.name"
@@ -118,6 +124,51 @@ def test_it_follows_the_life_of_its_database_and_is_counted():
             sales.query(LOOKUP, id=1)
     with pytest.raises(rayft.RayftError, match="closed"):
         sales.query(LOOKUP, id=1)
+
+
+@pytest.fixture
+def operators(monkeypatch, tmp_path):
+    """A database without generated code, in which no read counts as long, whatever the load."""
+    monkeypatch.setattr(Engine, "code_generation", NEVER)
+    monkeypatch.setattr(direct_reads, "_SHORT_SECONDS_MAX", 60)
+    monkeypatch.setattr(direct_reads, "_TIMEOUT_SHARE_MAX", 1)
+    with rayft.open(import_directory=tmp_path) as handle:
+        executor = handle._pool.own_server().server.assembly.executor
+        executor.settings = replace(executor.settings, slow_seconds=60)
+        fill(handle)
+        yield handle
+
+
+def test_a_short_read_with_operators_needs_no_bolt_unless_it_is_unusual(operators, sent, tmp_path):
+    def answer(text, value):
+        sent.clear()
+        result = operators.query(text, id=value)
+        return repr(result.all()), {**result.summary, "t_last": 0, "bookmark": ""}
+
+    assert answer(FRIENDS, 7) == answer(FRIENDS, 7) and not sent
+    operators.query("MATCH (p:Person {id: 7}) SET p.name = 'changed'")
+    assert "changed" in answer(FRIENDS, 7)[0] and not sent
+
+    rows = "UNWIND range(1, $id) AS x RETURN x"
+    warm(operators, rows, id=1)
+    assert "300" in answer(rows, 300)[0] and sent
+    assert answer(rows, 1) and sent  # a declined statement is not tried again at once
+
+    warm(operators, "RETURN 1 / $id", id=1)
+    with pytest.raises(rayft.QueryError, match="zero"):
+        answer("RETURN 1 / $id", 0)
+
+    (tmp_path / "a.csv").write_text("1\n")
+    load = "LOAD CSV FROM $id AS row RETURN row"
+    assert answer(load, "file:///a.csv") == answer(load, "file:///a.csv") and sent
+
+
+def test_an_abandoned_task_does_not_answer_the_next_caller():
+    thread, release = ReadThread(), threading.Event()
+    assert thread.call(release.wait, 0) is None
+    release.set()
+    assert thread.call(lambda: "own", 60) == "own" and thread.is_free
+    thread.stop()
 
 
 def is_interrupted(read, point):
