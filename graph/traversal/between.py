@@ -55,9 +55,15 @@ class PairSearch:
         place = found.place(target if found.nodes.item(0) == source else source)
         return len(found.paths(place).relationships) if len(place) else -1
 
-    def _search(self, source: int, target: int) -> PathRef | SearchTree | None:
+    def known_tree(self, source: int, target: int) -> SearchTree | None:
+        """The tree of an earlier complete search from ``source``, or backwards from ``target``."""
         if self._tree is not None and self._tree[1] == (target if self._tree[0] else source):
             return self._tree[2]
+        return None
+
+    def _search(self, source: int, target: int) -> PathRef | SearchTree | None:
+        if (tree := self.known_tree(source, target)) is not None:
+            return tree
         backwards, self._last_target = target == self._last_target, target
         ahead = BreadthFirst(self._forward, [source], with_paths=True)
         back = BreadthFirst(self._backward, [target], with_paths=True)

@@ -10,12 +10,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from itertools import groupby
+from itertools import chain, groupby
 from math import inf
 
 import numpy as np
 
 from rayft.graph.storage.adjacency import Edges, Incident
+from rayft.graph.storage.base.distinct import common, distinct
 from rayft.graph.traversal.compiled import scipy_breadth_first
 from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory, SearchBudget
 from rayft.graph.traversal.network import Network, SubgraphNetwork
@@ -29,6 +30,7 @@ __all__ = [
     "BreadthFirst",
     "breadth_first_tree",
     "growing_trees",
+    "leading_to",
     "reachable",
     "reached_subgraph",
     "steps_within",
@@ -39,8 +41,9 @@ __all__ = [
 _PREPARING_WORK, FULL_SEARCH_WORK = 0.125, 4
 # A depth-limited search extrapolates its total work from the work so far, by at most this factor.
 _FORECAST_MAX = 8
-# The expected work of the next step, for each node of the frontier.
-_FRONTIER_NODE_WORK = 300
+# A search that has reached this many nodes checks whether only a few of them lead to its ends. The
+# check is given up when it has taken ``_TRIMMING_WORK`` for each reached node.
+_TRIMMED_NODES_MIN, _TRIMMING_WORK = 4_096, 50
 # A lazy search reports its tree whenever that has grown by this factor.
 _GROWTH = 4
 _NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
@@ -59,22 +62,25 @@ class _StepLog:
     def __init__(self, budget: SearchBudget) -> None:
         self._held = HeldMemory(budget)
         self._wide: list[Edges] = []
-        self._narrow: tuple[list[int], list[int], list[int]] = [], [], []
+        self._nodes: list[int] = []
+        self._relationships: list[Sequence[int]] = []  # those of each of ``_nodes``
+        self._ends: list[int] = []
 
     def add_narrow(self, nodes: list[int], incidents: list[Incident], ends: list[int]) -> None:
-        self._held.add(_LOGGED_STEP_BYTES * len(ends))
-        sources, relationships, targets = self._narrow
-        targets += ends
-        for node, (ids, _) in zip(nodes, incidents, strict=True):
-            sources += [node] * len(ids)
-            relationships += ids
+        self._held.add(_LOGGED_STEP_BYTES * (len(ends) + 2 * len(nodes)))
+        self._nodes += nodes
+        self._relationships += [ids for ids, _ in incidents]
+        self._ends += ends
 
     def add_wide(self, steps: Edges) -> None:
         self._held.add(_LOGGED_STEP_BYTES * len(steps[0]))
         self._wide.append(steps)
 
     def steps(self) -> Edges:
-        sources, relationships, targets = np.array(self._narrow, dtype=np.int64)
+        degrees = np.fromiter(map(len, self._relationships), np.int64)
+        sources = np.fromiter(self._nodes, np.int64).repeat(degrees)
+        relationships = np.fromiter(chain.from_iterable(self._relationships), np.int64)
+        targets = np.fromiter(self._ends, np.int64)
         return _joined([(sources, relationships, targets), *self._wide])
 
 
@@ -152,6 +158,12 @@ class BreadthFirst:
 
     def _advance_wide(self, goals: NodeNumbers | None) -> tuple[int, int, int] | None:
         frontier = np.asarray(self.frontier, dtype=np.int64)
+        if goals is None and self._log is None and self._steps is None:
+            found = [
+                ends.take(self.numbers.add(ends)) for ends in self.network.neighbours(frontier)
+            ]
+            self._enter(np.concatenate(found), [], _WIDE_NODE_BYTES * sum(map(len, found)))
+            return None
         parts: list[Edges] = []
         for places, relationships, neighbours in self.network.expand(frontier):
             if goals is not None and len(met := (goals.find(neighbours) >= 0).nonzero()[0]):
@@ -205,9 +217,13 @@ class BreadthFirst:
         without paths.
         """
         levels = self._levels.copy() if last_level is None else [*self._levels[:-1], last_level]
-        depths = partial(np.arange(len(levels)).repeat, [*map(len, levels)])
+        depths = partial(_depths, levels)
         links = partial(_links, levels, self._steps)
         return SearchTree(self.network.budget, _flattened(levels), links, depths=depths)
+
+
+def _depths(levels: list[Level]) -> IntArray:
+    return np.arange(len(levels)).repeat([*map(len, levels)])
 
 
 def _listed(level: Level) -> list[int]:
@@ -291,7 +307,7 @@ def _trees(
         if search.numbers.count >= report_at:
             yield search.tree()
             report_at = _GROWTH * search.numbers.count
-        next_work = _FRONTIER_NODE_WORK * len(search.frontier)
+        next_work = network.frontier_node_work * len(search.frontier)
         work = network.work - begun
         forecast = 1.0
         if depth_max is not None and search.depth >= DEEP_LEVELS and report_at == inf:
@@ -362,26 +378,53 @@ def steps_within(network: Network, tree: SearchTree, depth: int) -> Iterator[Edg
         yield places[known], relationships[known], reached[known]
 
 
-def reached_subgraph(network: Network, starts: IntArray, depth_max: int | None = None) -> Subgraph:
-    """The nodes and steps of all walks from ``starts`` that have at most ``depth_max`` steps."""
+def reached_subgraph(
+    network: Network, starts: IntArray, depth_max: int | None = None, ends: IntArray | None = None
+) -> Subgraph:
+    """The nodes and steps of all walks from ``starts`` that have at most ``depth_max`` steps.
+
+    If ``ends`` are given, the steps that lead to none of them may be left out.
+    """
     log = _StepLog(network.budget)
     search = BreadthFirst(network, starts, log=log)
     while len(search.frontier) and search.depth != depth_max:
-        if (compact := network.compact(_FRONTIER_NODE_WORK * len(search.frontier))) is not None:
+        if (
+            compact := network.compact(network.frontier_node_work * len(search.frontier))
+        ) is not None:
             del search, log
-            return _reached_part(compact, starts, depth_max)
+            return _reached_part(network, compact, starts, depth_max, ends)
         search.advance()
     return Subgraph.of_steps(*log.steps(), starts)
 
 
-def _reached_part(network: SubgraphNetwork, starts: IntArray, depth_max: int | None) -> Subgraph:
-    whole, inner_depth_max = network.subgraph, None if depth_max is None else depth_max - 1
+def leading_to(network: Network, ends: IntArray, work_max: int) -> IntArray | None:
+    """A superset of the nodes from which a walk leads to ``ends``; None if that takes long."""
+    back = network.without_rules().reversed()  # a rule might fail for a step that no walk takes
+    search, work_max = BreadthFirst(back, ends), back.work + work_max
+    while len(search.frontier):
+        if back.work + back.frontier_node_work * len(search.frontier) > work_max:
+            return None
+        search.advance()
+    return search.tree().nodes
+
+
+def _reached_part(
+    network: Network,
+    compact: SubgraphNetwork,
+    starts: IntArray,
+    depth_max: int | None,
+    ends: IntArray | None,
+) -> Subgraph:
+    whole, inner_depth_max = compact.subgraph, None if depth_max is None else depth_max - 1
     positions = whole.positions(starts)
     positions = positions[positions >= 0]
-    inner = np.sort(breadth_first_tree(network, positions, inner_depth_max, with_paths=False).nodes)
+    inner = np.sort(breadth_first_tree(compact, positions, inner_depth_max, with_paths=False).nodes)
+    if ends is not None and len(inner) >= _TRIMMED_NODES_MIN:
+        useful = leading_to(network, ends, _TRIMMING_WORK * len(inner))
+        inner = inner if useful is None else common(distinct(whole.positions(useful)), inner)
     network.budget.expect(48 * int(whole.degrees(inner).sum()))
     part = whole.leaving(inner)
-    if len(positions) == len(starts):
+    if (part.positions(starts) >= 0).all():
         return part
     sources, targets = part.nodes.take(part.sources()), part.nodes.take(part.targets)
     return Subgraph.of_steps(sources, part.relationships, targets, starts)

@@ -3,7 +3,8 @@
 A search begins as Dijkstra's algorithm in plain Python. If its queue grows long, it restarts with
 arrays (``relaxation.py``). It restarts in a ``Subgraph``, and later in SciPy, each time when its
 work so far equals the setup cost. SciPy cannot stop at a target, but it can stop at a cost. So it
-searches within a radius that grows until the targets lie inside.
+searches within a radius that grows until the targets lie inside. In a subgraph that is too large
+for SciPy, ``delta_stepping.py`` takes over once the queue is long.
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.traversal.compiled import scipy_dijkstra, scipy_dijkstra_block
+from rayft.graph.traversal.delta_stepping import NODE_BYTES, delta_stepping
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network, SubgraphNetwork
 from rayft.graph.traversal.relaxation import Relaxation
@@ -27,7 +29,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["CheapestPaths"]
 
 # With a longer queue, arrays are faster than a heap.
-_QUEUE_MAX = 192
+_QUEUE_MAX = 96
 # The heap settles this many nodes between two decisions about the method.
 _NODES_AT_A_TIME = 16
 # SciPy's work for each node and entry of a subgraph, to prepare a search.
@@ -159,10 +161,16 @@ def _search(
             tree = _search(compact, start, ends, cost_max, network.work - begun, radius)
             return tree.in_ids(compact.subgraph)
         if isinstance(search, _Dijkstra) and search.is_wide:
+            if isinstance(network, SubgraphNetwork) and scipy_at == inf and _has_room(network):
+                return delta_stepping(network, source, targets, cost_max)
             radius = search.radius
             search = Relaxation(network, source, targets, cost_max)
         search.advance()
     return search.tree()
+
+
+def _has_room(network: SubgraphNetwork) -> bool:
+    return 4 * NODE_BYTES * len(network.subgraph.nodes) < network.budget.left_bytes
 
 
 def _by_scipy(
@@ -208,6 +216,10 @@ class _Dijkstra:
         network, queue, labels = self._network, self.waiting, self._labels
         targets, cost_max = self._targets or set(), self._cost_max
         known, entries = len(labels), 0
+
+        def upcoming() -> list[int]:
+            return [node for _, _, node in queue]
+
         for _ in range(_NODES_AT_A_TIME):
             if not queue:
                 break
@@ -220,7 +232,7 @@ class _Dijkstra:
             if not targets and self._targets is not None:
                 queue.clear()
                 break
-            relationships, neighbours, weights = network.weighted(node)
+            relationships, neighbours, weights = network.weighted(node, upcoming)
             if len(queue) + len(neighbours) > _QUEUE_MAX or not network.narrow_nodes_max:
                 self.is_wide = True
                 heappush(queue, (cost, 0, node))

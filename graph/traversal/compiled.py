@@ -15,11 +15,17 @@ import numpy as np
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.network import SubgraphNetwork
-from rayft.graph.traversal.subgraph import Positions, Subgraph
+from rayft.graph.traversal.subgraph import FloatArray, Positions, Subgraph
 from rayft.graph.traversal.tree import ParentLinks, SearchTree, lineage
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["scipy_breadth_first", "scipy_depth_first", "scipy_dijkstra", "scipy_dijkstra_block"]
+__all__ = [
+    "scipy_breadth_first",
+    "scipy_depth_first",
+    "scipy_dijkstra",
+    "scipy_dijkstra_block",
+    "tree_of_costs",
+]
 
 # SciPy's search has no depth limit, so its result is truncated afterwards. To find the cut, depths
 # are first computed for this number of leading nodes, and for more only if needed.
@@ -107,10 +113,15 @@ def scipy_dijkstra_block(
         network.subgraph.matrix(), indices=starts, return_predecessors=True, limit=cost_max
     )
     for costs, before in zip(all_costs, all_before, strict=True):
-        reached = (costs < np.inf).nonzero()[0]
-        links = partial(_links, network.subgraph, reached, before)
-        route = partial(_route, network.subgraph, reached, before, network.budget)
-        yield SearchTree(network.budget, reached, links, costs=costs.take(reached), route=route)
+        yield tree_of_costs(network, costs, before)
+
+
+def tree_of_costs(network: SubgraphNetwork, costs: FloatArray, before: Positions) -> SearchTree:
+    """The tree of the positions whose cost is finite. ``before`` has their predecessors."""
+    reached = (costs < np.inf).nonzero()[0]
+    links = partial(_links, network.subgraph, reached, before)
+    route = partial(_route, network.subgraph, reached, before, network.budget)
+    return SearchTree(network.budget, reached, links, costs=costs.take(reached), route=route)
 
 
 def _announce(network: SubgraphNetwork) -> None:

@@ -38,6 +38,8 @@ NO_PAIRS: IntArray = np.zeros(0, dtype=np.int64)
 # Recently visited (search, node) pairs stay in a separate array, up to this number. Otherwise a
 # search along a chain would copy its whole visited set at every step.
 _RECENT_PAIRS_MAX = 4_096
+# From this number of pairs on, merging two sorted arrays is faster than a binary search for each.
+_MERGED_PAIRS_MIN = 1_024
 # In ``distances_between``, many searches may share the frontier at one end. Advancing that frontier
 # has this extra cost, in relationships, for each search that waits for it.
 _WAITING_COST = 1 / 8
@@ -114,7 +116,7 @@ class Stepper:
     def follow(
         self, origins: Origins, searches: IntArray, nodes: IntArray, *, backwards: bool = False
     ) -> Iterator[Edges]:
-        """The steps from ``nodes``, in pieces: searches, relationships and neighbours."""
+        """Expand ``nodes``, and yield batches of (searches, relationships, neighbours)."""
         network = self._first.reversed() if backwards else self._first
         expand = network.expand if self.alike else network.unfiltered
         for places, relationships, neighbours in expand(nodes):
@@ -211,7 +213,7 @@ class Frontiers:
         steps = stepper.follow(self._origins, self.searches, self.nodes, backwards=self._backwards)
         parts = [distinct(searches * stepper.width + nodes) for searches, _, nodes in steps]
         pairs = parts[0] if len(parts) == 1 else distinct(np.concatenate(parts))
-        self.pairs = pairs[~self.seen(pairs)]
+        self.pairs = _without(_without(pairs, self._older), self._recent)
         self.searches = self.pairs // stepper.width  # several times as fast as divmod
         self.nodes = self.pairs - self.searches * stepper.width
         stepper.visited += len(pairs)
@@ -266,6 +268,19 @@ def _sorted_by_level(nodes: IntArray, depths: IntArray, width: int) -> IntArray:
         return nodes[np.lexsort((nodes, depths))]
     levels = depths * width
     return np.sort(levels + nodes) - levels
+
+
+def _without(pairs: IntArray, others: IntArray) -> IntArray:
+    """The ``pairs`` that are not among ``others``. Both are ascending and distinct."""
+    if not len(others):
+        return pairs
+    if len(pairs) < _MERGED_PAIRS_MIN + len(others) // 4:
+        return pairs.compress(others.take(others.searchsorted(pairs), mode="clip") != pairs)
+    # The lowest bit marks the new pairs. In the merged array, a known one follows its twin.
+    both = _merged(others << 1, pairs << 1 | 1)
+    is_new = (both & 1).astype(np.bool_)
+    is_new[1:] &= both[1:] - both[:-1] != 1
+    return both.compress(is_new) >> 1
 
 
 def _merged(pairs: IntArray, others: IntArray) -> IntArray:

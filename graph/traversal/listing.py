@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
+from itertools import repeat
 
 import numpy as np
 
@@ -20,7 +21,8 @@ from rayft.graph.traversal.breadth import (
 )
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.network import Network, SubgraphNetwork
-from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
+from rayft.graph.traversal.numbering import NodeNumbers
+from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.traversal.walks import Matrix
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import IntArray
@@ -79,15 +81,20 @@ class NarrowTrails:
         self.frontier = nodes  # the end nodes of the longest trails, which are numbered last
         self.length = int(earlier.shape[1])
         self.is_wide = False
+        # The relationships of the newest trails, as long as each extends the one before it. They
+        # move into the lists above only if the chain branches.
+        self._chained: list[IntArray] = []
+        self._on_chain: NodeNumbers | None = None  # the positions that this chain has visited
 
     @property
     def count(self) -> int:
-        return len(self._parents)
+        return len(self._parents) + sum(map(len, self._chained))
 
     def origins(self, first: int) -> IntArray:
         """For each trail from number ``first`` on, the initial trail that it extends."""
         if len(self._earlier) == 1:
             return np.zeros(self.count - first, dtype=np.int64)
+        self._unchain()
         return np.array(self._origins[first:], dtype=np.int64)
 
     def advance(self, trails_min: int, length_max: int | None) -> tuple[IntArray, IntArray]:
@@ -99,40 +106,59 @@ class NarrowTrails:
             nodes, sizes = self._levels(network.incident, self.frontier, trails_min, length_max)
         else:
             left = trails_min if length_max is None else min(trails_min, length_max - self.length)
-            nodes = self._chain(compact.subgraph, start.item(), left) if len(start) == 1 else NO_IDS
-            sizes = [1] * len(nodes)
-            if not sizes:
-                nodes, sizes = self._levels(compact.incident_ids, start, trails_min, length_max)
+            if len(start) == 1 and len(nodes := self._chain(compact, start.item(), left)):
+                nodes = compact.subgraph.ids(nodes)
+                self._count_trails(len(nodes))
+                self.frontier, self.length = nodes[-1:], self.length + len(nodes)
+                return nodes, np.arange(first_length, self.length + 1)
+            nodes, sizes = self._levels(compact.incident_ids, start, trails_min, length_max)
             nodes = compact.subgraph.nodes.take(nodes)
-        network.count_narrow_step(len(nodes), len(nodes))
-        self._held.add(_TRAIL_BYTES * len(nodes))
+        self._count_trails(len(nodes))
         if sizes:
             self.frontier = nodes[len(nodes) - sizes[-1] :]
         self.length += len(sizes)
         lengths = np.arange(first_length, self.length + 1)
         return nodes, lengths if sizes.count(1) == len(sizes) else lengths.repeat(sizes)
 
-    def _chain(self, subgraph: Subgraph, position: int, steps_max: int) -> IntArray:
+    def _count_trails(self, count: int) -> None:
+        self._network.count_narrow_step(count, count)
+        self._held.add(_TRAIL_BYTES * count)
+
+    def _chain(self, network: SubgraphNetwork, position: int, steps_max: int) -> IntArray:
         """Follow a chain: extend the single trail for as long as its end node has one edge.
 
-        Returns the added nodes. Adds nothing if a relationship of the chain was already used.
+        Returns the added nodes. Adds nothing if the chain meets itself or an earlier trail.
         """
-        offsets, targets, entries = subgraph.offsets.data, subgraph.targets.data, []
-        for _ in range(steps_max):
-            if offsets[position + 1] - (entry := offsets[position]) != 1:
+        subgraph, entries = network.subgraph, []
+        starts, stops = subgraph.offsets.data, subgraph.offsets[1:].data
+        if self._on_chain is None:
+            self._on_chain = NodeNumbers(network)
+            self._on_chain.add_few([position])
+        targets = subgraph.targets.data
+        for _ in repeat(None, steps_max):
+            if stops[position] - (entry := starts[position]) != 1:
                 break
             entries.append(entry)
             position = targets[entry]
-        taken, first = np.array(entries, dtype=np.int64), self.count
-        relationships = subgraph.relationships.take(taken)
-        ids = relationships.tolist()
-        if len(distinct(relationships)) < len(ids) or not self._first_use.keys().isdisjoint(ids):
+        taken = np.fromiter(entries, np.int64, len(entries))
+        ids = subgraph.relationships.take(taken).astype(np.int64, copy=False)
+        nodes = subgraph.targets.take(taken).astype(np.int64)
+        is_simple = len(self._on_chain.add(nodes)) == len(nodes)
+        if not is_simple or not self._first_use.keys().isdisjoint(ids.data):
             return NO_IDS
-        self._first_use.update(zip(ids, range(first, first + len(ids)), strict=True))
-        self._parents += range(first - 1, first - 1 + len(ids))
-        self._relationships += ids
-        self._origins += self._origins[-1:] * len(ids)
-        return subgraph.targets.take(taken).astype(np.int64)
+        self._chained.append(ids)
+        return nodes
+
+    def _unchain(self) -> None:
+        """Move the trails of a chain into the lists that all other trails are in."""
+        for ids in self._chained:
+            self._network.budget.check()
+            first = len(self._parents)
+            self._first_use.update(zip(ids.data, range(first, first + len(ids)), strict=True))
+            self._parents += range(first - 1, first - 1 + len(ids))
+            self._relationships += ids.tolist()
+            self._origins += self._origins[-1:] * len(ids)
+        self._chained, self._on_chain = [], None
 
     def _levels(
         self,
@@ -142,6 +168,9 @@ class NarrowTrails:
         length_max: int | None,
     ) -> tuple[IntArray, list[int]]:
         """The ends of the next levels' trails, and the size of each level."""
+        if self._chained and not incident(frontier.item())[0]:
+            return NO_IDS, [0]
+        self._unchain()
         parents, relationships, origins = self._parents, self._relationships, self._origins
         first_use, queue = self._first_use, frontier.tolist()
         count = level_end = len(parents)
@@ -172,7 +201,7 @@ class NarrowTrails:
         return np.array(queue[len(frontier) : level_end - first], dtype=np.int64), sizes
 
     def _has(self, place: int, relationship: int) -> bool:
-        """Whether the trail at a place has a relationship, and so must not take it again."""
+        """Whether a trail already contains a relationship, and so must not follow it again."""
         if self._repeats:
             return False
         if relationship in self._earlier_sets[self._origins[place]]:
@@ -188,13 +217,19 @@ class NarrowTrails:
     def relationships_of(self, places: IntArray) -> list[IntArray]:
         """All relationships of the trails at some places."""
         known: dict[int, IntArray] = dict(enumerate(self._earlier))
-        for wanted in sorted(places.tolist()):
+        last, chained = len(self._parents) - 1, np.concatenate([NO_IDS, *self._chained])
+        for wanted in distinct(np.minimum(places, last)).tolist():
             place, newer = wanted, []
             while place not in known:
                 newer.append(self._relationships[place])
                 place = self._parents[place]
             known[wanted] = np.concatenate((known[place], np.array(newer[::-1], dtype=np.int64)))
-        return [known[place] for place in places.tolist()]
+        return [
+            known[place]
+            if place <= last
+            else np.concatenate((known[last], chained[: place - last]))
+            for place in places.tolist()
+        ]
 
 
 def simple_paths_between(

@@ -23,9 +23,10 @@ from rayft.graph.traversal.subgraph import FloatArray, Subgraph
 from rayft.graph.values.arrays import pieces, spans
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["PIECE_ENTRIES_MAX", "Network", "SubgraphNetwork", "WeightedSteps"]
+__all__ = ["PIECE_ENTRIES_MAX", "Network", "SubgraphNetwork", "Upcoming", "WeightedSteps"]
 
 WeightedSteps = tuple[Sequence[int], Sequence[int], Sequence[float]]
+Upcoming = Callable[[], Sequence[int]]
 
 # A step with arrays handles this many relationships at a time, unless one node has more.
 PIECE_ENTRIES_MAX = 1 << 17
@@ -45,6 +46,8 @@ class Network:
     narrow_depth_min = 0
     # The work of one call of ``incident``.
     node_work = 2_000
+    # The expected work of a search's next step, for each node of its frontier.
+    frontier_node_work = 300
 
     def __init__(self, budget: SearchBudget) -> None:
         self.budget = budget
@@ -56,13 +59,20 @@ class Network:
         """A function from one node to the relationships and neighbours of its steps."""
         raise NotImplementedError
 
-    def weighted(self, node: int) -> WeightedSteps:
-        """The relationships, neighbours and weights of one node's steps."""
+    def weighted(self, node: int, upcoming: Upcoming = tuple) -> WeightedSteps:
+        """The relationships, neighbours and weights of one node's steps.
+
+        ``upcoming()`` gives the nodes that the search will probably ask for next.
+        """
         raise NotImplementedError
 
     def expand(self, nodes: IntArray) -> Iterable[Edges]:
         """Yield the steps from ``nodes`` in batches: (indices, relationships, neighbours)."""
         raise NotImplementedError
+
+    def neighbours(self, nodes: IntArray) -> Iterable[IntArray]:
+        """Yield only the neighbours of ``expand``."""
+        return (neighbours for _, _, neighbours in self.expand(nodes))
 
     def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
         """The weights of some steps. In a network without weights, each step weighs 1."""
@@ -79,6 +89,10 @@ class Network:
     def reversed(self) -> Network:
         """The network with each step in the opposite direction."""
         raise NotImplementedError
+
+    def without_rules(self) -> Network:
+        """A network that has at least the same steps, and evaluates no filter or weight."""
+        return self
 
     def dense_bound(self) -> int | None:
         """An exclusive upper bound on the node ids; None if the ids are too sparse for an array."""
@@ -138,22 +152,31 @@ class SubgraphNetwork(Network):
         start, stop = self._offsets[node], self._offsets[node + 1]
         return self._ids[start:stop], self._targets[start:stop]
 
-    def weighted(self, node: int) -> WeightedSteps:
+    def weighted(self, node: int, upcoming: Upcoming = tuple) -> WeightedSteps:
         start, stop = self._offsets[node], self._offsets[node + 1]
         weights = self.subgraph.weights
         own = [1.0] * (stop - start) if weights is None else weights[start:stop].tolist()
         return range(start, stop), self._targets[start:stop], own
 
     def expand(self, nodes: IntArray) -> Iterator[Edges]:
-        offsets, targets = self.subgraph.offsets, self.subgraph.targets
+        for first, counts, entries in self._entries(nodes):
+            places = np.arange(first, first + len(counts)).repeat(counts)
+            yield places, entries, self.subgraph.targets.take(entries).astype(np.int64)
+
+    def neighbours(self, nodes: IntArray) -> Iterator[IntArray]:
+        for _, _, entries in self._entries(nodes):
+            yield self.subgraph.targets.take(entries).astype(np.int64)
+
+    def _entries(self, nodes: IntArray) -> Iterator[tuple[int, IntArray, IntArray]]:
+        """Yield batches of ``nodes``: the index of the first, their degrees, and their entries."""
+        offsets = self.subgraph.offsets
         starts = offsets.take(nodes).astype(np.int64)
         counts = offsets[1:].take(nodes) - starts
         is_small = counts.sum() <= PIECE_ENTRIES_MAX
         for piece in (slice(0, len(nodes)),) if is_small else pieces(counts, PIECE_ENTRIES_MAX):
             entries = spans(starts[piece], counts[piece])
             self.count_wide_step(len(entries))
-            places = np.arange(piece.start, piece.stop).repeat(counts[piece])
-            yield places, entries, targets.take(entries).astype(np.int64)
+            yield piece.start, counts[piece], entries
 
     def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
         weights = self.subgraph.weights

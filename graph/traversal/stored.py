@@ -28,6 +28,7 @@ from rayft.graph.traversal.network import (
     PIECE_ENTRIES_MAX,
     Network,
     SubgraphNetwork,
+    Upcoming,
     WeightedSteps,
 )
 from rayft.graph.traversal.subgraph import FloatArray, Subgraph, stable_order
@@ -46,6 +47,8 @@ _BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
 # A plain Python step prefetches up to ``_AHEAD_NODES`` nodes or ``_AHEAD_ENTRIES`` edges. The cache
 # of prefetched edges is cleared when it exceeds ``_KNOWN_ENTRIES_MAX``.
 _AHEAD_NODES, _AHEAD_ENTRIES, _KNOWN_ENTRIES_MAX = 48, 256, 8_192
+# It prefetches this many more nodes for each node in the queue of a search by cost.
+_AHEAD_LEVELS = 4
 # While the store has no flat copy of the adjacency lists, a step with arrays costs
 # ``_SCATTERED_FACTOR`` times more. Plain Python then handles frontiers of up to
 # ``_SCATTERED_NARROW_NODES`` nodes.
@@ -106,6 +109,8 @@ class StoredNetwork(Network):
         elif not self._is_flat:
             self.narrow_nodes_max = _SCATTERED_NARROW_NODES
             self.narrow_entries_max = _SCATTERED_FACTOR * Network.narrow_entries_max
+        if not self._is_flat:
+            self.frontier_node_work = _SCATTERED_FACTOR * Network.frontier_node_work
         if root.restrictions is not None:
             self.node_work = 2 * Network.node_work
         self._known: dict[int, WeightedSteps] = {}
@@ -215,7 +220,7 @@ class StoredNetwork(Network):
     def _filtered(self, node: int) -> Incident:
         return (self._known.get(node) or self.weighted(node))[:2]
 
-    def weighted(self, node: int) -> WeightedSteps:
+    def weighted(self, node: int, upcoming: Upcoming = tuple) -> WeightedSteps:
         if (known := self._known.get(node)) is not None:
             return known
         if self._known_entries > _KNOWN_ENTRIES_MAX:
@@ -224,14 +229,16 @@ class StoredNetwork(Network):
         # Most searches end or grow wide within a few steps, so reading ahead starts slowly.
         if self._reads_ahead and self._loads > 1:
             try:
-                return self._load(node, min(self._loads**2, _AHEAD_NODES))
+                others = [each for each in upcoming() if each not in self._known]
+                nodes_max = min(self._loads**2, _AHEAD_NODES) + _AHEAD_LEVELS * len(others)
+                return self._load([node, *others], nodes_max)
             except (GraphError, ValueError) as error:
                 self._stop_reading_ahead(error)
-        return self._load(node, 1)
+        return self._load([node], 1)
 
-    def _load(self, first: int, nodes_max: int) -> WeightedSteps:
-        """Evaluate filter and weights for a node's steps, and prefetch those of nearby nodes."""
-        incidents = self._surroundings(first, nodes_max)
+    def _load(self, wanted: list[int], nodes_max: int) -> WeightedSteps:
+        """Evaluate filter and weights for the first node's steps, and prefetch nearby ones."""
+        incidents = self._surroundings(wanted, nodes_max)
         nodes = np.fromiter(incidents, np.int64, len(incidents))
         places = np.arange(len(nodes)).repeat([len(ids) for ids, _ in incidents.values()])
         relationships, neighbours = (
@@ -252,18 +259,18 @@ class StoredNetwork(Network):
         for node, (start, stop) in zip(incidents, cuts, strict=True):
             self._known[node] = ids[start:stop], ends[start:stop], costs[start:stop]
         self._known_entries += len(ids) + 4 * len(nodes)
-        return self._known[first]
+        return self._known[wanted[0]]
 
-    def _surroundings(self, first: int, nodes_max: int) -> dict[int, Incident]:
-        """Read the unfiltered relationships of ``first``, and of nearby uncached nodes."""
+    def _surroundings(self, wanted: list[int], nodes_max: int) -> dict[int, Incident]:
+        """Read the unfiltered relationships of the first node, and of uncached nodes near any."""
         found: dict[int, Incident] = {}
-        queue = [first]
+        queue, entries_max = [*wanted], max(_AHEAD_ENTRIES, 4 * nodes_max)
         for node in queue:  # the queue grows meanwhile
             if node in found or node in self._known:
                 continue
             incident = self._expander(node)
-            if len(queue) + len(incident[1]) > _AHEAD_ENTRIES:
-                return found or {first: incident}
+            if len(queue) + len(incident[1]) > entries_max:
+                return found or {node: incident}
             found[node] = incident
             if len(found) == nodes_max:
                 break
@@ -371,7 +378,7 @@ def _along_all(expanders: list[Expander], node: int) -> Incident:
 def expand_pieces(
     root: GraphReads, ids: IntArray, direction: str, types: tuple[str, ...] | None
 ) -> Iterable[Edges]:
-    """``root.expand`` in pieces of bounded size; positions are into ``ids``."""
+    """Yield the result of ``root.expand`` in bounded batches. Positions index into ``ids``."""
     if len(ids) == 1 or len(ids) * root.degree_max(direction, types) <= PIECE_ENTRIES_MAX:
         return (root.expand(ids, direction, types),)
     degrees = root.degree_bounds(ids, direction, types)

@@ -7,9 +7,11 @@ distance of the node after it. The paths are read off backwards from their ends,
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import NamedTuple
 
 import numpy as np
 
+from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.distinct import among, numbered, spans
 from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import (
@@ -19,13 +21,14 @@ from rayft.graph.traversal.breadth import (
 )
 from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory
 from rayft.graph.traversal.network import Network
-from rayft.graph.traversal.subgraph import NO_IDS, FloatArray
+from rayft.graph.traversal.path_sets import reached_mask
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.traversal.walks import Walks, block_rows
 from rayft.graph.values.arrays import pieces
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["TOLERANCE", "ShortestSteps", "all_between", "all_cheapest"]
+__all__ = ["TOLERANCE", "ShortestSteps", "all_between", "all_cheapest", "shortest_subgraph"]
 
 # Two sums of weights are equal if they differ by less than this fraction.
 TOLERANCE = 1e-9
@@ -39,14 +42,19 @@ class ShortestSteps:
 
     def __init__(self, network: Network, tree: SearchTree) -> None:
         self._budget, self._held = network.budget, HeldMemory(network.budget)
+        self.depth: int = tree.depths.item(-1)
         parts = [(NO_IDS, NO_IDS, NO_IDS)]
-        for here, ids, there in steps_within(network, tree, tree.depths.item(-1)):
+        for here, ids, there in steps_within(network, tree, self.depth):
             on = (tree.depths.take(there) > tree.depths.take(here)).nonzero()[0]
             self._held.add(32 * len(on))
             parts.append((tree.nodes[there[on]], ids[on], tree.nodes[here[on]]))
         there, ids, here = map(np.concatenate, zip(*parts, strict=True))
         order = there.argsort(kind="stable")
         self._nodes, self._relationships, self._before = there[order], ids[order], here[order]
+
+    def edges(self) -> Edges:
+        """All steps: the nodes that they leave, their relationships, and the nodes they reach."""
+        return self._before, self._relationships, self._nodes
 
     def back(self, walks: Walks, depth: int) -> Iterator[Walks]:
         """Extend walks back to the start of the search, along every shortest path.
@@ -73,37 +81,62 @@ class ShortestSteps:
                 stack.append((depth - 1, longer))
 
 
+class _Halves(NamedTuple):
+    """The shortest steps from a source, and backwards from a target, to the nodes ``meeting``."""
+
+    first: ShortestSteps
+    meeting: IntArray
+    second: ShortestSteps
+
+
 def all_between(
     network: Network, source: int, target: int, minimum: int, maximum: int | None
 ) -> Iterator[Walks]:
     """All shortest paths between two different nodes, if their length is allowed."""
+    if (halves := _halves(network, source, target, maximum)) is None:
+        return
+    first, meeting, second = halves
+    if first.depth + second.depth >= minimum:
+        for walks in first.back(Walks.of_length_zero(np.sort(meeting)), first.depth):
+            yield from second.back(walks.turned(), second.depth)
+
+
+def shortest_subgraph(network: Network, source: int, target: int, maximum: int | None) -> Subgraph:
+    """An acyclic subgraph whose paths from ``source`` to another node are the shortest ones."""
+    ends = np.array([source, target])
+    if (halves := _halves(network, source, target, maximum)) is None:
+        return Subgraph.of_steps(NO_IDS, NO_IDS, NO_IDS, ends)
+    both = zip(halves.first.edges(), halves.second.edges()[::-1], strict=True)
+    subgraph = Subgraph.of_steps(*map(np.concatenate, both))
+    ends = subgraph.positions(ends)
+    is_used = reached_mask(subgraph, ends[:1], network.budget)
+    is_used &= reached_mask(subgraph.transposed(), ends[1:], network.budget)
+    return subgraph.where(is_used.take(subgraph.targets)).leaving(is_used.nonzero()[0])
+
+
+def _halves(network: Network, source: int, target: int, maximum: int | None) -> _Halves | None:
     ahead, back = BreadthFirst(network, [source]), BreadthFirst(network.reversed(), [target])
     meeting = NO_IDS
     while not len(meeting):
         near, far = (back, ahead) if len(back.frontier) < len(ahead.frontier) else (ahead, back)
         if not len(near.frontier) or ahead.depth + back.depth == maximum:
-            return
+            return None
         if ahead.depth + back.depth >= DEEP_LEVELS and ahead.numbers.count < _THIN * ahead.depth:
-            yield from _all_from_source(network, source, target, minimum, maximum)
-            return
+            return _from_source(network, source, target, maximum)
         near.advance()
         frontier = np.asarray(near.frontier, dtype=np.int64)
         meeting = frontier[far.numbers.find(frontier) >= 0]
-    if ahead.depth + back.depth >= minimum:
-        first, second = (ShortestSteps(side.network, side.tree(meeting)) for side in (ahead, back))
-        for walks in first.back(Walks.of_length_zero(np.sort(meeting)), ahead.depth):
-            yield from second.back(walks.turned(), back.depth)
+    first, second = (ShortestSteps(side.network, side.tree(meeting)) for side in (ahead, back))
+    return _Halves(first, meeting, second)
 
 
-def _all_from_source(
-    network: Network, source: int, target: int, minimum: int, maximum: int | None
-) -> Iterator[Walks]:
-    """Like ``all_between``, but use a one-sided search from ``source``, which SciPy can run."""
-    length = PairSearch(network, network.reversed(), maximum).distance(source, target)
-    if length >= minimum:
-        tree = breadth_first_tree(network, np.array([source]), length, with_paths=False)
-        end = Walks.of_length_zero(tree.nodes[tree.place(target)])
-        yield from map(Walks.turned, ShortestSteps(network, tree).back(end, length))
+def _from_source(network: Network, source: int, target: int, maximum: int | None) -> _Halves | None:
+    """Like ``_halves``, but use a one-sided search from ``source``, which SciPy can run."""
+    if (length := PairSearch(network, network.reversed(), maximum).distance(source, target)) < 0:
+        return None
+    tree = breadth_first_tree(network, np.array([source]), length, with_paths=False)
+    end = BreadthFirst(network, [target]).tree()
+    return _Halves(ShortestSteps(network, tree), end.nodes, ShortestSteps(network, end))
 
 
 def all_cheapest(

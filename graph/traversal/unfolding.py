@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import distinct, spans
+from rayft.graph.storage.base.distinct import distinct, numbered, spans
 from rayft.graph.traversal.components import strong_components
 from rayft.graph.traversal.limits import HeldMemory, SearchBudget
 from rayft.graph.traversal.path_sets import (
@@ -272,14 +272,19 @@ def _as_keys(fold: Fold) -> FloatArray:
 def _merged(heads: IntArray, values: list[FloatArray]) -> tuple[IntArray, IntArray]:
     """Group the moves that have the same target state and the same values.
 
-    Returns the first move of each group, and the group number of each move.
+    Returns one move of each group, and the group number of each move.
     """
     if not len(heads):
         return NO_IDS, NO_IDS
     if any((np.abs(each) >= EXACT_FLOAT_MAX).any() for each in values):
         raise MustListError
+    if not values:
+        states, numbers = numbered(heads)
+        moves = np.empty_like(states)
+        moves.put(numbers, np.arange(len(heads)))
+        return moves, numbers
     keys = np.stack([*[each.view(np.int64) for each in values], heads])
-    order = np.lexsort(keys) if values else stable_order(heads)
+    order = np.lexsort(keys)
     is_new = np.append(True, np.diff(keys.take(order, axis=1)).any(axis=0))
     numbers = np.empty_like(order)
     numbers[order] = is_new.cumsum() - 1

@@ -34,7 +34,7 @@ from rayft.graph.cypher.rules.paths import summaries as planned_summaries
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import privileges, restrictions_of
-from rayft.graph.traversal import components, summaries, waves
+from rayft.graph.traversal import breadth, components, summaries, waves
 from tests.differential.compare import always_counting, always_memoizing
 from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.unit.graph.engine.engine_support import Graph, plain
@@ -106,6 +106,7 @@ CONDITIONS = [
     "2 < FOLD",
     "FOLD = 3",
     "any(n IN nodes(p) WHERE n.gaps = 2)",
+    "NOT a IN nodes(p)[1..] AND NOT 2 IN [n IN nodes(p) | n.gaps]",
     "a IN tail(nodes(p))",
     "all(e IN r WHERE e.w >= a.w)",
     "none(n IN nodes(p) WHERE n.w = 0)",
@@ -136,6 +137,13 @@ ENDINGS = [
     "WITH b, min(FOLD) AS v WHERE v <= 2 RETURN b.id, v",
     "MATCH (b)--() RETURN sum(b.w) AS x, avg(FOLD) AS y",
     "RETURN DISTINCT a.id",
+    "WITH a, b, p WHERE p IS NULL OR b.w > 1 RETURN count(DISTINCT b) AS x",
+    "RETURN p IS NOT NULL AS k, AGGREGATE AS x",
+    "WITH a, collect(b) AS l MATCH (n:N) WHERE NOT n IN l RETURN a.id, n.id",
+    "WITH collect(b) AS l RETURN any(n IN l WHERE n.w = size(l) % 4) AS x",
+    "WITH a, collect(b) + a AS l UNWIND l AS n RETURN count(DISTINCT n) AS x",
+    "WITH a, collect(b) + a AS l UNWIND l AS n RETURN count(n) AS x",
+    "RETURN size(apoc.coll.toSet(collect(b.KEY))) AS x",
     "WITH b LIMIT 1 RETURN count(*) AS x",
     "RETURN DISTINCT b.id, FOLD AS v",
     *["RETURN FOLD AS v ORDER BY v DIRECTION LIMIT $k"] * 2,
@@ -159,7 +167,8 @@ ENDINGS = [
     "RETURN [e IN r | e.id] AS l",
     "RETURN b.id, length(p) AS n",
 ]
-ROUTE = "MATCH (a:N {id: $a}), (b:N {id: $b}) MATCH PATTERN"
+ENDS = "MATCH (a:N {id: $a}), (b:N {id: $b})"
+ROUTE = f"{ENDS} MATCH PATTERN"
 COST = "reduce(s = 0, e IN r | s + e.KEY)"
 BY_LENGTH = [
     "MATCH (a:N {id: $a}) MATCH p = ANY SHORTEST (a)--+(b) WHERE b.w > 0"
@@ -178,6 +187,11 @@ BY_LENGTH = [
 ]
 FORMS = [
     *BY_LENGTH,
+    *[f"{ENDS} MATCH p = ALL SHORTEST (a)STEP(b) ENDING"] * 2,
+    f"{PAIRS} WHERE a <> b OPTIONAL MATCH p = allShortestPaths((a)-[r*]-(b)) ENDING",
+    f"{ROUTE} WITH p LIMIT $k RETURN count(DISTINCT p) AS x",
+    "MATCH (a:N)STEP(b) WHERE (b)-[:R*]->(a) RETURN DISTINCT a.id, b.id",
+    "MATCH (a:N)-[e:R]->(b) WHERE EXISTS { (b)STEP(a) } RETURN e.id",
     *["BOUND MATCH PATTERN WHERE CONDITION ENDING"] * 12,
     *["BOUND OPTIONAL MATCH PATTERN WHERE CONDITION ENDING"] * 3,
     "BOUND MATCH PATTERN WHERE CONDITION AND CONDITION ENDING",
@@ -209,6 +223,8 @@ METHODS = [
     (best.BestPathsOperator, "_best"),
     (best.BestPathsOperator, "_best_of_pairs"),
     (best, "_after_length"),
+    (base, "shortest_subgraph"),
+    (breadth, "leading_to"),
     (lightest.LightestSearch, "_nearest_first"),
     (corridor.Corridor, "allows"),
     (cycles.OnCycleOperator, "_on_cycles"),
@@ -308,7 +324,10 @@ def eager_methods(seed, answered):
             (nearby, "_NODE_WORK", bool(seed % 3) << 40),
             (waves, "_WAVE_MOVES_MIN", seed % 3 // 2 * 128),
             (planned_summaries, "_PATHS_MIN", 0),
-            (methods, "_MANY_ROWS", 0),
+            (methods, "_MANY_ROWS", 0 if seed % 4 != 3 else 16),
+            (methods, "_FEW_PAIRS", 1_000),
+            (breadth, "_TRIMMED_NODES_MIN", 0),
+            (breadth, "_TRIMMING_WORK", 1 << 20),
             (summary, "_NODES_PER_END", 2),
             (summary, "_SHARING_ROWS_MIN", 1),
             *[(owner, name, counting(name, getattr(owner, name))) for owner, name in METHODS],

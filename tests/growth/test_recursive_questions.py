@@ -128,6 +128,26 @@ def answer(text, checks_max=CHECKS_MAX, **limits):
             " RETURN min(length(p) + length(q))",
             [32],
         ),
+        ("MATCH p = allShortestPaths((A)-[:C*]-(Z)) RETURN count(p), max(COST)", [2**40, 80]),
+        ("MATCH p = ALL SHORTEST (A)-[:C]-+(Z) RETURN COST AS c ORDER BY c LIMIT 2", [40, 41]),
+        ("MATCH p = (A)-[:R*]-(Z) RETURN length(p) LIMIT 1", [40]),
+        ("MATCH p = (A)-[:R*]-(Z) RETURN length(p) LIMIT 2", [40, 40]),
+        ("MATCH (A)-[:R*]->(x) RETURN size(apoc.coll.toSet(collect(x.name)))", [40]),
+        (
+            "MATCH (A)-[:R*]->(x) WITH collect(x) AS l MATCH (y:N) WHERE NOT y IN l RETURN y.id",
+            [0, 41],
+        ),
+        (
+            "MATCH (A), (x:N) OPTIONAL MATCH p = (a)-[:R*]->(x) WITH x, p WHERE p IS NULL"
+            " RETURN DISTINCT x.id",
+            [0, 41],
+        ),
+        ("MATCH (Z), p = (A)-[:R*]->(x) WHERE NOT z IN nodes(p) RETURN count(DISTINCT x)", [39]),
+        (
+            "MATCH p = (A)-[:R*]->(x) WHERE NOT '39' IN [n IN nodes(p) | n.name] RETURN max(x.id)",
+            [38],
+        ),
+        ("MATCH p = (A)-[:R*]->(x) WHERE NOT 1 IN [n IN nodes(p) | n.none] RETURN count(*)", [0]),
         ("MATCH (A)-[:R*]->(x) WITH DISTINCT x SET x.seen = true RETURN count(*)", [40]),
     ],
 )
@@ -152,7 +172,7 @@ def test_a_listing_that_reaches_a_limit_names_a_cheaper_form(ending, limits):
 @pytest.mark.extended
 def test_a_listing_that_has_ended_is_not_blamed():
     text = "MATCH (A)-[:R*..14]->(x) WITH collect(x) AS l"
-    text += " UNWIND l AS x UNWIND l AS y RETURN max(x = y)"
+    text += " UNWIND l AS x UNWIND l AS y RETURN count(x = y)"
     with pytest.raises(LimitError, match="Raise the timeout"):
         answer(text, 200)
 

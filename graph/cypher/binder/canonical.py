@@ -31,7 +31,7 @@ from rayft.graph.cypher.binder.ordering import operand_key, predicate_key
 from rayft.graph.cypher.binder.substitution import inlined
 from rayft.graph.cypher.syntax.kinds import BOOLEAN, NUMBERS, is_list
 from rayft.graph.cypher.syntax.trees import aggregates, conjuncts, junction_operands
-from rayft.graph.cypher.syntax.variables import has_pattern, joined_by
+from rayft.graph.cypher.syntax.variables import derived_name, has_pattern, joined_by
 from rayft.graph.values.semantics import MIRRORED_OPERATORS
 
 __all__ = ["Canonicalizer"]
@@ -43,6 +43,8 @@ _EXISTENCE = {
     **dict.fromkeys((("=", 0), ("<", 1), ("<=", 0)), False),
 }
 _GIVEN = (s.Literal, s.Parameter)
+# Derives the name of a path's element from that of the path. The planner uses lower numbers.
+_ELEMENT_NUMBER = 1_000
 
 
 @dataclass(slots=True)
@@ -173,6 +175,25 @@ class Canonicalizer:
                 if is_plain and (each := kept.predicate):
                     fails = self.junction("OR", [self.negation(each), s.IsNull(each, False)])
                     return s.Quantifier("all", kept.variable, kept.source, fails)
+            case s.Unary(
+                "NOT", s.Binary("IN", s.Variable() | s.Literal() | s.Parameter() as item, listed)
+            ):
+                return self._avoided(item, listed)
+        return None
+
+    def _avoided(self, item: s.Expression, listed: s.Expression) -> s.Expression | None:
+        """Write ``NOT x IN nodes(p)`` with ``all``, which a search can test at each step."""
+        match listed:
+            case s.FunctionCall("nodes" | "relationships", (s.Variable(path),)):
+                name = derived_name(path, _ELEMENT_NUMBER)
+                return s.Quantifier("all", name, listed, s.Binary("<>", s.Variable(name), item))
+            case s.ListComprehension(
+                name,
+                s.FunctionCall("nodes" | "relationships") as whole,
+                None,
+                s.Property() as value,
+            ) if self._is_total(listed):
+                return s.Quantifier("all", name, whole, self.of(s.Binary("<>", value, item)))
         return None
 
 

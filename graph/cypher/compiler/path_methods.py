@@ -18,6 +18,7 @@ from rayft.graph.cypher.operators.paths.methods.cycles import OnCycleOperator
 from rayft.graph.cypher.operators.paths.methods.meetings import ROW, CommonEndsOperator
 from rayft.graph.cypher.operators.paths.methods.summary import PathSummaryOperator
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
+from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.operators.paths.variable import VariableExpandOperator
 from rayft.graph.cypher.syntax.trees import substitute
@@ -60,13 +61,15 @@ def _parts(
 ) -> tuple[MethodParts, Columns]:
     source, given = compiler.compile(plan.input, outer)
     listing, columns = compiler.compile(plan.listing, given)
-    assert isinstance(listing, (ReachOperator, VariableExpandOperator))
+    assert isinstance(listing, (ReachOperator, ShortestPathOperator, VariableExpandOperator))
     step = plan.expansion
     ends = _test(compiler, plan.ends, given | {step.target: Kind.NODE}, plan.row)
     compiled = tuple(_fold(compiler, fold, step, given) for fold in folds)
     values = [value for fold in compiled for value in (fold.first, fold.term, fold.last)]
     context = {name for value in (listing.steps.test, *values) if value for name in value.columns}
     context |= {*step.distinct_from}
+    if step.only_shortest:  # each pair of ends has a subgraph of its own
+        context |= {step.source, step.target}
     if plan.ends is not None:
         context |= argument_names(plan.ends, ()) - {step.target}
     return MethodParts(source, step, listing, ends, compiled, tuple(sorted(context))), columns

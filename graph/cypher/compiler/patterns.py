@@ -126,7 +126,18 @@ def _variable_expand(
     pair_test = step_value(compiler, plan.pair_test, columns)
     steps = replace(_steps(compiler, plan, columns), pair_test=pair_test)
     operator: Operator
-    if plan.reach:
+    if plan.only_shortest:
+        operator = ShortestPathOperator(
+            source,
+            (plan.source, plan.target),
+            (True, True),
+            (plan.relationship, None, None),
+            steps,
+            every=True,
+            count=compiler.optional(plan.selected, columns),
+            length=plan.length,
+        )
+    elif plan.reach:
         operator = ReachOperator(
             source,
             (plan.source, plan.target),

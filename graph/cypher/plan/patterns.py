@@ -96,6 +96,8 @@ class VariableExpand(FallibleStep):
       and node matters.
     - ``longest`` is an upper bound on the length from a later filter, and whether it is inclusive.
     - With ``any_order``, the nearest nodes need not come first.
+    - With ``only_shortest``, the expansion stands for a search of all shortest paths to a bound
+      target, inside a ``PathMethod``. ``selected`` is then the ``count`` of that ``ShortestPath``.
 
     Two fields copy conditions from later filters, so that the expansion can skip paths.
     ``end_test`` is a predicate on the target, which it reads as ``STEP``. ``cost_limit`` bounds a
@@ -122,6 +124,8 @@ class VariableExpand(FallibleStep):
     end_test: Expression | None = None
     cost_limit: tuple[Expression, Expression, Expression] | None = None
     any_order: bool = False
+    only_shortest: bool = False
+    selected: Expression | None = None
 
     @property
     def is_short(self) -> bool:

@@ -225,6 +225,8 @@ def _name(node: p.Plan) -> str:
         return "Expand(Into)"
     if isinstance(node, p.Top) and node.presorted:
         return "PartialTop"
+    if isinstance(node, p.VariableExpand) and node.only_shortest:
+        return "ShortestPath"
     if isinstance(node, p.VariableExpand) and node.reach:
         return "VarLengthExpand(Pruning)"
     if isinstance(node, p.Repeat) and node.reach:

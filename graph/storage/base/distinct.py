@@ -31,7 +31,7 @@ def distinct(ids: npt.NDArray[Integers]) -> npt.NDArray[Integers]:
     first = np.empty(len(ordered), dtype=np.bool_)
     first[0] = True
     np.not_equal(ordered[1:], ordered[:-1], out=first[1:])
-    return ordered[first]
+    return ordered.compress(first)  # several times as fast as indexing by an irregular mask
 
 
 def numbered(ids: IntArray) -> tuple[IntArray, IntArray]:

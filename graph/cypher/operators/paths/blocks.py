@@ -37,10 +37,12 @@ from rayft.graph.cypher.operators.paths.methods.advice import LISTING_ADVICE
 from rayft.graph.cypher.operators.paths.methods.values import TooManyPathsError
 from rayft.graph.cypher.operators.paths.walks import path_pages
 from rayft.graph.cypher.syntax import PathMode
-from rayft.graph.storage.base.distinct import among
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.traversal.breadth import leading_to
 from rayft.graph.traversal.listing import NarrowTrails
 from rayft.graph.traversal.network import Network
+from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.values.nested.lazy_lists import LazyLists
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -65,6 +67,8 @@ _STEPS_PER_ROW = 128
 _NARROW_BLOCKS, _NARROW_TRAILS_MAX, _STEPS_PER_NARROW_BLOCK = 4, 24, 256
 # The minimum and maximum size of the growing batches in which plain Python outputs trails.
 _STRETCH_TRAILS_MIN, _STRETCH_TRAILS_MAX = 32, 8_192
+# The work of one trail in plain Python, in the units of ``traversal/limits.py``.
+_TRAIL_WORK = 1_000
 
 
 @dataclass(slots=True)
@@ -286,13 +290,23 @@ class TrailsOperator(Operator):
         maximum = execution.shorter(self.repetitions_max(execution))
         earlier = block.trail.matrix(np.arange(len(block.rows)))
         trails = NarrowTrails(network, earlier, block.nodes, repeats=self.mode is PathMode.WALK)
+        target = NO_IDS  # the bound target of a single row, once a trail has arrived there
         while len(trails.frontier) and not trails.is_wide and trails.length != maximum:
             if (first := trails.count) > trails_max:
                 raise TooManyPathsError
             size = min(_STRETCH_TRAILS_MIN + 3 * first, _STRETCH_TRAILS_MAX)
             nodes, lengths = trails.advance(size, maximum)
             rows = block.rows.take(trails.origins(first))
-            yield _Stretch(rows, nodes, lengths, np.arange(first, trails.count), trails)
+            yield (
+                stretch := _Stretch(rows, nodes, lengths, np.arange(first, trails.count), trails)
+            )
+            if self.into and chunk.length == 1 and not len(target):
+                target = nodes.take(self._arrived(chunk, stretch)[:1])
+            # Beyond its target, a trail goes on only because a cycle might lead back there.
+            if len(target) and len(nodes) >= size and size < _STRETCH_TRAILS_MAX:
+                useful = leading_to(network, target, _TRAIL_WORK * size)
+                if useful is not None and not among(useful, distinct(trails.frontier)).any():
+                    return block.take(NO_IDS), trails.count
         first = trails.count - len(trails.frontier)
         origins = trails.origins(first)
         if not len(origins) or trails.length == block.trail.length:

@@ -31,6 +31,7 @@ from rayft.graph.cypher.operators.base import Execution, Operator, arange, entit
 from rayft.graph.cypher.operators.deferred_errors import (
     has_deferred_error,
 )
+from rayft.graph.cypher.operators.paths.methods.inputs import gathered
 from rayft.graph.cypher.operators.paths.shared_end import SharedEnd, walk_ends
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.errors import GraphError
@@ -116,7 +117,10 @@ class ReachOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         size = searches_max(execution.context.root)
-        for chunk in (c for whole in self.input.stream(execution) for c in slices(whole, size)):
+        chunks = self.input.stream(execution)
+        if self.steps.maximum is None:  # the rows of a chunk share the fixed cost of each level
+            chunks = gathered(chunks, execution)
+        for chunk in (c for whole in chunks for c in slices(whole, size)):
             execution.budget.check()
             for rows, nodes, lengths in self._reached(execution, chunk):
                 for start in range(0, len(rows), execution.chunk_rows):

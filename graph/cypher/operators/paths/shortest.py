@@ -36,6 +36,7 @@ from rayft.graph.traversal.frontiers import searches_max
 from rayft.graph.traversal.many import ManySearches
 from rayft.graph.traversal.ties import ShortestSteps, all_between
 from rayft.graph.traversal.trails import shortest_cycle, shortest_trails
+from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.traversal.walks import Walks
 from rayft.graph.values.nested.structs import PathVector
 from rayft.graph.values.references import concat_values
@@ -60,7 +61,7 @@ _PATH_BYTES, _NODE_BYTES = 200, 80
 class ShortestPathOperator(Operator):
     """Finds each row's shortest path, or all tied paths, to its target or to every node."""
 
-    __slots__ = ("bound", "count", "every", "input", "names", "source", "steps", "target")
+    __slots__ = ("bound", "count", "every", "input", "length", "names", "source", "steps", "target")
 
     def __init__(
         self,
@@ -72,6 +73,7 @@ class ShortestPathOperator(Operator):
         *,
         every: bool,
         count: Compiled | None = None,
+        length: str | None = None,
     ) -> None:
         assert any(bound) and (bound[0] or not steps.greedy)
         self.input = input
@@ -81,12 +83,15 @@ class ShortestPathOperator(Operator):
         self.steps = steps
         self.every = every
         self.count = count
+        self.length = length
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in growing(self.input.stream(execution), execution):
             for found in self._found(execution, chunk):
                 added = dict(found.columns)
                 rows, lengths = added.pop(_ROW).data, added.pop(_LENGTH).data
+                if self.length is not None:
+                    added[self.length] = Vector(Kind.INT, lengths)
                 for page in path_pages(execution, lengths * any(self.names[:2])):
                     some = {name: each.slice(page.start, page.stop) for name, each in added.items()}
                     yield pick(chunk, rows[page], some)
@@ -117,7 +122,6 @@ class ShortestPathOperator(Operator):
             self._known(chunk, name) if bound else unknown
             for name, bound in zip((self.source, self.target), self.bound, strict=True)
         )
-        # A trail search uses cached distances to one end. Choose the end that changes less often.
         changes = [sum(map(ne, ends[1:], ends)) for ends in (sources, targets)]
 
         def alone(rows: list[int]) -> Iterator[Chunk]:
@@ -127,7 +131,7 @@ class ShortestPathOperator(Operator):
             for row in rows:
                 execution.budget.check()
                 if search is None or not self.steps.alike:
-                    search = _RowSearch(self, execution, chunk, row, changes[0] < changes[1])
+                    search = _RowSearch(self, execution, chunk, row, changes)
                 wanted = path_count(self.count, chunk, row, execution) if self.count else None
                 for paths in search.paths(sources[row], targets[row], wanted):
                     parts.append((np.full(len(paths.lengths), row), paths))
@@ -227,8 +231,9 @@ class _RowSearch:
         execution: Execution,
         chunk: Chunk,
         row: int,
-        trails_from_target: bool,
+        changes: list[int],
     ) -> None:
+        """``changes`` counts how often the source, and the target, differ from row to row."""
         steps = operator.steps
         self._unit_weight = _unit_weight(steps, execution)
         if steps.weight is None or self._unit_weight is not None:
@@ -239,7 +244,9 @@ class _RowSearch:
         self._steps, self._every, self._is_lazy = steps, operator.every, execution.soon > 0
         self._lightest = LightestSearch(execution, steps, chunk, row, network)
         self._pairs = PairSearch(network, network.reversed(), steps.maximum)
-        self._trails_from_target = trails_from_target
+        # A trail search uses cached distances to one end. Choose the end that changes less often.
+        self._trails_from_target = changes[0] < changes[1]
+        self._has_common_end = min(changes) == 0
         self._distances: Distances | None = None
 
     def paths(
@@ -274,8 +281,18 @@ class _RowSearch:
         elif self._every:
             found = all_between(network, origin, target, steps.minimum, steps.maximum)
             yield from map(FoundPaths.of_walks, found)
+        elif self._has_common_end and (tree_of_end := self._pairs.known_tree(origin, target)):
+            yield from self._in_tree(tree_of_end, origin, target)
         elif (path := self._pairs.path(origin, target)) and len(path.nodes) > steps.minimum:
             yield FoundPaths.of_walks(Walks(np.array([path.nodes]), np.array([path.relationships])))
+
+    def _in_tree(self, tree: SearchTree, origin: int, target: int) -> Iterator[FoundPaths]:
+        """The path in a complete tree of either end. Its steps are listed only if they are read."""
+        root = tree.nodes.item(0)
+        place = tree.place(target if root == origin else origin)
+        if len(place) and tree.depths[place].item() >= self._steps.minimum:
+            paths = FoundPaths.of_tree(root, tree, place, is_shared=True)
+            yield paths if root == origin else paths.turned()
 
     def _everywhere(self, origin: int, cycle: FoundPaths | None = None) -> Iterator[FoundPaths]:
         """The shortest paths from the origin to all other nodes, and ``cycle``, by length."""

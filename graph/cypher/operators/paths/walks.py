@@ -44,9 +44,11 @@ class FoundPaths(NamedTuple):
         return FoundPaths(nodes[:, 0], nodes[:, -1], lengths, nodes.__getitem__, ids.__getitem__)
 
     @staticmethod
-    def of_tree(origin: int, tree: SearchTree, places: IntArray) -> FoundPaths:
+    def of_tree(
+        origin: int, tree: SearchTree, places: IntArray, *, is_shared: bool = False
+    ) -> FoundPaths:
         """The paths from ``origin``, the tree's only root, to the nodes at ``places``."""
-        if len(places) == 1:  # one path should not keep the whole tree alive
+        if len(places) == 1 and not is_shared:  # one path should not keep the whole tree alive
             _, nodes, relationships = tree.paths(places)
             return FoundPaths.of_walks(Walks(nodes[None], relationships[None]))
         return FoundPaths(

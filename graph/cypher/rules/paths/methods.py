@@ -35,6 +35,7 @@ from rayft.graph.cypher.plan.walk import (
     stacked,
     with_inner_plans,
 )
+from rayft.graph.cypher.rules.paths.collected_sets import with_distinct_ends
 from rayft.graph.cypher.rules.paths.end_steps import with_end_step, with_length_column
 from rayft.graph.cypher.rules.paths.goals import with_bounds, with_goal
 from rayft.graph.cypher.rules.paths.nearest import (
@@ -43,7 +44,7 @@ from rayft.graph.cypher.rules.paths.nearest import (
     with_presorted_top,
 )
 from rayft.graph.cypher.rules.paths.needs import PathNeeds, needs_of
-from rayft.graph.cypher.rules.paths.ranking import ranked
+from rayft.graph.cypher.rules.paths.ranking import as_expansion, first_paths, ranked
 from rayft.graph.cypher.rules.paths.readers import (
     Exit,
     counting_paths_once,
@@ -58,7 +59,12 @@ from rayft.graph.cypher.rules.paths.searches import (
     searched,
     searches_each_row,
 )
-from rayft.graph.cypher.rules.paths.shapes import common_ends, follows_paths, on_cycles
+from rayft.graph.cypher.rules.paths.shapes import (
+    closing_cycles,
+    common_ends,
+    follows_paths,
+    on_cycles,
+)
 from rayft.graph.cypher.rules.paths.summaries import fused, summarised
 from rayft.graph.cypher.rules.paths.uses import PathUses
 from rayft.graph.cypher.rules.top import rows_wanted
@@ -68,6 +74,8 @@ __all__ = ["path_methods"]
 
 # With fewer input rows than this, each row gets its own search, which may then end early.
 _MANY_ROWS = 16
+# From this number of pairs on, their shortest paths are listed by searches that run together.
+_FEW_PAIRS = 8
 
 # A plan, and the steps above it (its *readers*), the lowest first.
 _Rewritten = tuple[p.Plan, list[p.Plan]]
@@ -102,6 +110,9 @@ class _MethodChooser:
             elif isinstance(plan, p.ShortestPath):
                 plan = with_bounds(plan, readers)
                 readers = with_presorted_top(plan, readers) if self._one_row else readers
+                plan, readers = self._of_all_shortest(plan, readers) or (plan, readers)
+            elif isinstance(plan, p.SemiApply) and plan.input.rows >= _MANY_ROWS:
+                plan, readers = self._visit_inner(closing_cycles(plan), readers)
             else:
                 plan, readers = self._visit_inner(plan, readers)
         return plan, readers
@@ -120,6 +131,7 @@ class _MethodChooser:
         is_many = step.input.rows * outer_rows(readers) >= _MANY_ROWS or follows_paths(step)
         if not step.is_short:
             step = with_goal(on_cycles(step, readers) if is_many else step, readers, self._fresh)
+            readers = with_distinct_ends(step, readers)
         _, consumer = until_consumer(readers)
         if consumer is None and not step.is_short:
             return with_length_column(step, readers, self._fresh)
@@ -129,6 +141,8 @@ class _MethodChooser:
             return self._reduced(step, readers, is_many=False) or (step, readers)
         if (search := first_match(step, readers) or shortest_of_groups(step, readers)) is not None:
             return search, readers
+        if not is_many and (first := first_paths(step, readers, self._fresh)) is not None:
+            return first, readers
         runs_once = self._one_row and is_single(step.input)
         readers = counting_paths_once(step, readers) if runs_once else readers
         best = ranked(step, readers, self._fresh, runs_once=runs_once)
@@ -141,6 +155,19 @@ class _MethodChooser:
         is_reduced = isinstance(consumer, (p.Aggregation, p.Distinct))
         split = with_end_step(step, readers, self._fresh) if is_reduced else None
         return (step, readers) if split is None else (step.input, split)
+
+    def _of_all_shortest(self, search: p.ShortestPath, readers: list[p.Plan]) -> _Rewritten | None:
+        """Summarise or rank all shortest paths between two nodes, of which a grid has billions."""
+        step = as_expansion(search, search.relationship or self._fresh(f"{p.HIDDEN}steps"))
+        if step is None or step.is_short or step.input.rows * outer_rows(readers) >= _FEW_PAIRS:
+            return None
+        if search.path is not None:
+            ends, steps = (step.source, step.target), (str(step.relationship),)
+            readers = [p.BuildPath(step, search.path, ends, steps, rows=step.rows), *readers]
+        if not isinstance(until_consumer(readers)[1], p.Top):
+            return self._reduced(step, readers, is_many=False)
+        best = ranked(step, readers, self._fresh, runs_once=False)
+        return (self._with_tests(best), readers) if isinstance(best, p.BestPaths) else None
 
     def _reduced(
         self, step: p.VariableExpand, readers: list[p.Plan], *, is_many: bool

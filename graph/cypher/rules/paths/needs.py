@@ -187,6 +187,8 @@ def wanted_of(value: s.Expression, wanted: Wanted, measured: Names) -> list[tupl
         return [(value.name, wanted)]
     operands: tuple[s.Expression, ...] = ()
     match value:
+        case s.IsNull(s.Variable(name)) if name.startswith(LENGTH):
+            return [(name, Wanted.LEAST)]  # the length of any one path shows that there is a path
         case s.Binary(_, left, right):
             operands = left, right
         case s.Unary(_, operand):

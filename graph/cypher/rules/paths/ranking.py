@@ -14,7 +14,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import PROJECTIONS, bound_by, read_for
 from rayft.graph.cypher.algebra.effects import asserts, is_random_step
-from rayft.graph.cypher.algebra.properties import drops_no_rows
+from rayft.graph.cypher.algebra.properties import drops_no_rows, is_single, sorts
 from rayft.graph.cypher.algebra.types import call
 from rayft.graph.cypher.plan.walk import own_parts, stacked
 from rayft.graph.cypher.rules.paths.needs import wanted_of
@@ -22,10 +22,13 @@ from rayft.graph.cypher.rules.paths.readers import Exit, needed_below, until_con
 from rayft.graph.cypher.rules.paths.uses import PathUses
 from rayft.graph.cypher.rules.top import rows_wanted
 from rayft.graph.cypher.rules.turned_patterns import turned
+from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["filters_of_target", "ranked", "shortest"]
+__all__ = ["as_expansion", "filters_of_target", "first_paths", "ranked", "shortest"]
 
 _FILTERS = (p.Filter, p.SemiApply)
+# Up to this maximum length, a lazy listing soon finds the first paths to a target.
+_LISTED_HOPS_MAX = 8
 
 
 def ranked(
@@ -82,6 +85,32 @@ def ranked(
     )
 
 
+def first_paths(
+    step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
+) -> p.Plan | None:
+    """Below a LIMIT without an order, find the shortest paths to a bound target.
+
+    A listing would try ever more paths that are too short before it arrives at a distant target.
+    """
+    passed, limit = until_consumer(readers)
+    if not isinstance(limit, p.Limit) or limit.limit is None or not step.into or step.minimum > 1:
+        return None
+    if step.maximum is not None and step.maximum <= _LISTED_HOPS_MAX:
+        return None
+    if not all(
+        isinstance(each, Exit) or (drops_no_rows(each) and not sorts(each)) for each in passed
+    ):
+        return None
+    if any(asserts(own_parts(each)) for each in passed if not isinstance(each, Exit)):
+        return None
+    name = fresh(f"{p.HIDDEN}length")
+    lengths = p.Extend(step, ((name, call("size", s.Variable(str(step.relationship)))),))
+    top = p.Top(lengths, ((name, False),), limit.limit, limit.skip)
+    found = ranked(step, [lengths, top], fresh, runs_once=False)
+    # ``BestPaths`` compares the paths of several input rows, but a LIMIT prefers the first rows.
+    return found if isinstance(found, p.ShortestPath) or is_single(step.input) else None
+
+
 def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:
     """Return the first sort key as a path value (such as a cost), and whether it descends."""
     name, descending = top.items[0]
@@ -127,6 +156,35 @@ def shortest(step: p.VariableExpand) -> p.ShortestPath:
         count=s.Literal(1),
         bound=bound,
         rows=step.input.rows if step.into else step.rows,
+    )
+
+
+def as_expansion(search: p.ShortestPath, relationships: str) -> p.VariableExpand | None:
+    """Express a search for all shortest paths between two bound nodes as an expansion."""
+    is_plain = (
+        search.weight is None and search.minimum <= 1 and search.count in (None, s.Literal(1))
+    )
+    if not (search.every and all(search.bound) and is_plain) or p.WALKED in free_variables(
+        search.test
+    ):
+        return None
+    return p.VariableExpand(
+        search.input,
+        search.source,
+        relationships,
+        search.target,
+        search.types,
+        search.direction,
+        search.minimum,
+        search.maximum,
+        into=True,
+        test=search.test,
+        remainder=search.remainder,
+        distinct_from=search.distinct_from,
+        longest=search.longest,
+        only_shortest=True,
+        selected=search.count,
+        rows=search.rows,
     )
 
 

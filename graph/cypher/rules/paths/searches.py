@@ -63,6 +63,8 @@ def first_match(step: p.VariableExpand, readers: list[p.Plan]) -> p.Plan | None:
 
 
 def _search_pays(step: p.VariableExpand) -> bool:
+    if step.only_shortest:
+        return False
     if step.mode is s.PathMode.ACYCLIC or (step.into and step.mode is s.PathMode.WALK):
         return False
     if step.ends_like_walks:

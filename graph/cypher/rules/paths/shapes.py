@@ -21,6 +21,7 @@ from rayft.graph.cypher.rules.paths.readers import (
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = [
+    "closing_cycles",
     "common_ends",
     "cycle_test",
     "follows_paths",
@@ -83,6 +84,7 @@ def on_cycles(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.VariableEx
         return step
     before, _ = below_run(step.input, p.Filter)
     after = next((e for e in readers if not isinstance(e, (p.BuildPath, p.Filter))), None)
+    after = _required_link(after) if isinstance(after, p.SemiApply) else after
     # For each cycle through this expansion: the maximum length of the rest of the cycle.
     rests: list[int | None] = [0] if step.source == step.target and step.minimum > 0 else []
     for other in (_as_link(before), after):
@@ -95,6 +97,22 @@ def on_cycles(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.VariableEx
         return step
     maximum = None if step.maximum is None or rests[0] is None else step.maximum + rests[0]
     return replace(step, input=replace(cycle_test(step, step.input), maximum=maximum))
+
+
+def closing_cycles(test: p.SemiApply) -> p.SemiApply:
+    """For ``(a)-->(b) WHERE (b)-[*]->(a)``, first drop the rows that lie on no cycle."""
+    step = _required_link(test)
+    if not isinstance(step, p.VariableExpand) or step.is_short or step.source == step.target:
+        return test
+    return replace(test, input=on_cycles(replace(step, input=test.input), []).input)
+
+
+def _required_link(test: p.SemiApply) -> p.Plan | None:
+    """The single expansion between two bound nodes that a row must have to pass an EXISTS."""
+    link = test.inner
+    if test.negated or not isinstance(link, (p.Expand, p.VariableExpand)):
+        return None
+    return link if link.into and isinstance(link.input, p.Argument) else None
 
 
 def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:

@@ -81,6 +81,8 @@ def summarised(
 
 
 def _can_summarise(step: p.VariableExpand, needs: PathNeeds) -> bool:
+    if step.only_shortest:  # those paths form a graph without cycles, even without a direction
+        return not needs.continued
     is_each = any(measure.wanted is p.Wanted.EACH for measure in needs.measures)
     if is_each and step.cost_limit is not None:
         return False  # The plain expansion prunes paths at the cost limit, and a summary cannot.

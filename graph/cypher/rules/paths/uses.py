@@ -56,7 +56,7 @@ class PathUses:
         self.values: dict[s.Expression, s.Expression] = {}
         self.unwound: list[str] = []
         self.avoiding: list[p.Expand | p.VariableExpand] = []
-        self.reads_path = False
+        self.reads_path = self._may_be_null = False
         self.bare: list[p.Plan] = []
         self.guarded: list[p.Plan] = []
         for step in readers:
@@ -69,6 +69,7 @@ class PathUses:
 
     def _leave(self, step: Exit) -> None:
         owner, scope = step.owner, self._scope
+        self._may_be_null = True
         self.guarded.append(step)
         if isinstance(owner, p.Optional):
             nulls = tuple(each for each in owner.nulls if each[0] not in scope.names)
@@ -182,6 +183,11 @@ class PathUses:
         scope = self._scope
         if scope.names.isdisjoint(free_variables(value)):
             return value
+        match value:
+            case s.IsNull(s.Variable(name), negated) if name in scope.paths:
+                if not self._may_be_null:
+                    return s.Literal(negated)
+                return s.IsNull(self._column(p.PATH_LENGTH, value), negated)
         if (fold := scope.fold_of(value)) is not None:
             if replace(fold, in_order=True) == _NODE_COUNT:
                 return s.Binary("+", self._column(p.PATH_LENGTH, value), _ONE)

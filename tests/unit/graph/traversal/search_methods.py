@@ -11,6 +11,7 @@ from rayft.graph.library.apoc.support import spanning
 from rayft.graph.traversal import (
     between,
     cheapest,
+    delta_stepping,
     distances,
     frontiers,
     listing,
@@ -27,6 +28,8 @@ _WIDE = [
     (Network, "narrow_entries_max", 1),
     (listing, "_TRAILS_MAX", 3),
     (cheapest, "_QUEUE_MAX", 1),
+    (delta_stepping, "_ROUND_NODES_MIN", 2),
+    (frontiers, "_MERGED_PAIRS_MIN", 0),
     (relaxation, "_ROUND_LABELS_MIN", 2),
     (stored, "PIECE_ENTRIES_MAX", 8),
     (network, "PIECE_ENTRIES_MAX", 8),

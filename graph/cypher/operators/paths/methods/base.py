@@ -30,6 +30,7 @@ from rayft.graph.cypher.operators.paths.methods.values import (
     TooManyPathsError,
 )
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
+from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
 from rayft.graph.cypher.operators.paths.steps import StepValue
 from rayft.graph.cypher.operators.paths.variable import VariableExpandOperator
 from rayft.graph.cypher.runtime.budget import chunk_bytes
@@ -45,6 +46,7 @@ from rayft.graph.traversal.path_sets import (
     Unique,
 )
 from rayft.graph.traversal.subgraph import Subgraph
+from rayft.graph.traversal.ties import shortest_subgraph
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["MANY_PATHS", "CompiledFold", "MethodParts", "PathMethodOperator", "RowTest"]
@@ -105,7 +107,7 @@ class MethodParts:
 
     input: Operator
     expansion: p.VariableExpand
-    listing: VariableExpandOperator | ReachOperator
+    listing: VariableExpandOperator | ReachOperator | ShortestPathOperator
     ends: RowTest | None
     folds: tuple[CompiledFold, ...]
     context: tuple[str, ...]
@@ -254,7 +256,13 @@ class PathMethodOperator(Operator):
             network = replace(steps, distinct_from=avoided).network(
                 execution, group, 0, step.reverse
             )
-            subgraph = reached_subgraph(network, starts, maximum)
+            targets = group.columns[step.target].data if step.into else None
+            if targets is None or not step.only_shortest:
+                subgraph = reached_subgraph(network, starts, maximum, targets)
+            elif starts.item() == targets.item(0):
+                raise MustListError
+            else:
+                subgraph = shortest_subgraph(network, starts.item(), targets.item(0), maximum)
         held = HeldMemory(execution.budget)
         held.add(ENTRY_BYTES * subgraph.size)
         starts, ends = subgraph.positions(sources), np.zeros(len(subgraph.nodes), dtype=np.bool_)
@@ -269,7 +277,7 @@ class PathMethodOperator(Operator):
         if has_deferred_error(execution):  # a recheck above must see each row and each end
             raise MustListError
         unique = _UNIQUE.get(step.mode, "relationships")
-        undirected = step.direction is Direction.BOTH
+        undirected = step.direction is Direction.BOTH and not step.only_shortest
         return PathSet(
             subgraph,
             starts,
@@ -288,7 +296,7 @@ class PathMethodOperator(Operator):
         Returns None unless the only value computed along the path is a plain sum of weights.
         """
         step, (fold, *others) = self.parts.expansion, self.parts.folds
-        if others or not fold.is_plain_sum or step.reverse:
+        if others or not fold.is_plain_sum or step.reverse or step.only_shortest:
             return None
         steps, sources = (
             self.parts.listing.steps.bounded(execution),

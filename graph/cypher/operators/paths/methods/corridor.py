@@ -68,12 +68,12 @@ class Corridor:
         if chunk.length > 1:  # ignore conditions that differ between rows, so as to serve them all
             is_shared = steps.test is None or not steps.test.columns
             steps = replace(steps, distinct_from=(), test=steps.test if is_shared else None)
-        sources, valid = entity_ids(chunk.columns[goal.source], Kind.NODE)
-        starts = distinct(sources if valid is None else sources[valid])
+        starts = _nodes_in(chunk, goal.source)
         network = steps.network(execution, chunk, 0, goal.reverse)
         row, limit = RowContext(execution, chunk), goal.cost_limit
         near = limit and limit.subgraph(row, steps, starts, reverse=goal.reverse)
-        self._subgraph = subgraph = near or reached_subgraph(network, starts, steps.maximum)
+        given = None if goal.target is None else _nodes_in(chunk, goal.target)
+        self._subgraph = subgraph = near or reached_subgraph(network, starts, steps.maximum, given)
         self._held = HeldMemory(budget)
         self._held.add(ENTRY_BYTES * subgraph.size)
         if goal.target == goal.source:
@@ -107,6 +107,11 @@ class Corridor:
             spent = costs.weights.take(places, mode="clip").sum(axis=1)
             allowed &= spent + costs.rest.take(positions) <= costs.limit
         return allowed & (positions >= 0)
+
+
+def _nodes_in(chunk: Chunk, column: str) -> IntArray:
+    ids, valid = entity_ids(chunk.columns[column], Kind.NODE)
+    return distinct(ids if valid is None else ids[valid])
 
 
 def _within_components(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> Subgraph:

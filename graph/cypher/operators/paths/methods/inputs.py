@@ -66,7 +66,10 @@ def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
     groups = np.zeros(chunk.length, dtype=np.int64)
     for name in sorted({*names}) if chunk.length > 1 else ():
         vector = chunk.columns[name]
-        codes = np.where(vector.null_mask(), 0, 1 + numbered(_identities(vector))[1])
+        identities, is_null = _identities(vector), vector.null_mask()
+        if not is_null.any() and (identities == identities[0]).all():
+            continue
+        codes = np.where(is_null, 0, 1 + numbered(identities)[1])
         _, groups = numbered(groups * (chunk.length + 1) + codes)
     if (groups[1:] >= groups[:-1]).all():
         return groups

@@ -1,0 +1,56 @@
+"""Cheapest paths in a subgraph that is too large for one call of SciPy.
+
+Each round extends the cheaper part of the waiting nodes by one step (Meyer and Sanders 2003). A
+node whose cost falls later waits again. Unlike ``relaxation.py``, the search keeps only a cost and
+a predecessor for each node, in arrays by position, so a round needs far fewer calls of NumPy.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from rayft.graph.traversal.compiled import tree_of_costs
+from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.network import SubgraphNetwork
+from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.traversal.tree import SearchTree
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["NODE_BYTES", "delta_stepping"]
+
+NODE_BYTES = 32
+# If more nodes wait, a round takes only the cheaper half of them.
+_ROUND_NODES_MIN = 768
+
+
+def delta_stepping(
+    network: SubgraphNetwork, source: int, targets: IntArray | None, cost_max: float
+) -> SearchTree:
+    """Find the cheapest paths up to ``cost_max``, or up to the cost of the farthest target."""
+    count, held = len(network.subgraph.nodes), HeldMemory(network.budget)
+    held.add(NODE_BYTES * count)
+    costs, before = np.full(count, np.inf), np.full(count, -1, dtype=np.int32)
+    marks, waiting = np.empty(count, dtype=np.int64), np.array([source])
+    costs[source] = 0.0
+    while len(waiting):
+        parts, spent = [NO_IDS], costs.take(waiting)
+        if len(waiting) > _ROUND_NODES_MIN:
+            middle = len(waiting) // 2
+            is_near = spent <= np.partition(spent, middle)[middle]
+            parts = [waiting.compress(~is_near)]
+            waiting, spent = waiting.compress(is_near), spent.compress(is_near)
+        for places, entries, ends in network.expand(waiting):
+            totals = spent.take(places) + network.weights(NO_IDS, entries, NO_IDS)
+            better = (totals < costs.take(ends)).nonzero()[0]
+            ends, totals = ends.take(better), totals.take(better)
+            np.minimum.at(costs, ends, totals)
+            best = ((totals == costs.take(ends)) & (totals <= cost_max)).nonzero()[0]
+            parts.append(ends.take(best))
+            before.put(parts[-1], waiting.take(places.take(better.take(best))))
+        waiting = np.concatenate(parts)
+        marks.put(waiting, numbers := np.arange(len(waiting)))  # one number stays for each node
+        waiting = waiting.compress(marks.take(waiting) == numbers)
+        if targets is not None:
+            cost_max = min(cost_max, costs.take(targets).max(initial=0.0))
+    costs[costs > cost_max] = np.inf
+    return tree_of_costs(network, costs, before)
