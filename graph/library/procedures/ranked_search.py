@@ -124,9 +124,9 @@ def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -
     if isinstance(index, VectorIndex):
         vector = search_vector(index, query)
         if among is None:
-            ids, scores = nearest(root, info, vector, count)
+            ids, scores = nearest(root, info, vector, count, budget=call.budget)
         else:
-            ids, scores = nearest_among(root, info, vector, count, among, check)
+            ids, scores = nearest_among(root, info, vector, count, among, call.budget)
         return ids, scores.astype(np.float64)
     if not isinstance(query, str):
         raise CypherTypeError(

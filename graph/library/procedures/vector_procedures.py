@@ -108,9 +108,7 @@ def query_vectors(name: str, entity: str, call: Call, arguments: tuple[Any, ...]
             f"{index.dimensions}.",
         )
     count = min(count, _NEIGHBOURS_MAX)
-    return hits_chunk(
-        entity, *nearest(call.root, index.info, vector, count, check=call.budget.check)
-    )
+    return hits_chunk(entity, *nearest(call.root, index.info, vector, count, budget=call.budget))
 
 
 def _query(entity: str) -> Procedure:
@@ -218,14 +216,15 @@ def _search(entity: str, name: str) -> Procedure:
         read = root.node_property if entity == NODE else root.relationship_property
 
         def keep(ids: IntArray) -> BoolArray:
-            call.budget.check()
             kept = np.ones(len(ids), dtype=np.bool_)
             for key, operator, value in tests:
                 holds = _COMPARISONS[operator]
                 kept &= np.array([bool(holds(each, value)) for each in read(ids, key).to_list()])
             return kept
 
-        found, scores = nearest(root, index.info, vector, count, keep if tests else None)
+        found, scores = nearest(
+            root, index.info, vector, count, keep if tests else None, call.budget
+        )
         return [hits_chunk(entity, found[skip:], scores[skip:])]
 
     inputs = (

@@ -6,6 +6,7 @@ A *distance* is the square of the Euclidean one. Coded segments give a coarse bo
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from itertools import accumulate, pairwise
 from math import inf
 from typing import Final, NamedTuple
@@ -74,7 +75,9 @@ class QueriedParts:
     def _plain_bounds(self, vectors: Floats) -> Floats:
         if not self._is_cosine:
             return squared_distances(vectors, self.query) * (1 - _ROUNDING)
-        return (2 - 2 * _ROUNDING - 2 * (vectors @ self.query)).astype(np.float32, copy=False)
+        # A matrix product would wake the threads of BLAS, which then spin for longer than it takes.
+        cosines: Floats = np.einsum("ij,j->i", vectors, self.query)
+        return (2 - 2 * _ROUNDING - 2 * cosines).astype(np.float32, copy=False)
 
     def _coded_bounds(self, number: int, records: Codes, margin: float) -> Floats:
         codes, radii, _, _ = record_fields(records)
@@ -95,12 +98,22 @@ class DistanceBounds:
     """Lower bounds of the distances to all rows of ``selections``, concatenated.
 
     ``coarse`` is NaN for a dead vector, and 0 where it overflows. ``starts`` has the position of
-    each selection in ``coarse``, and of the end.
+    each selection in ``coarse``, and of the end. ``check`` is called between two selections.
     """
 
-    def __init__(self, queried: QueriedParts, selections: list[SegmentRows], margin: float) -> None:
+    def __init__(
+        self,
+        queried: QueriedParts,
+        selections: list[SegmentRows],
+        margin: float,
+        check: Callable[[], None],
+    ) -> None:
         self._queried, self._selections, self._margin = queried, selections, margin
-        bounds = [queried.coarse(number, rows, margin) for number, rows in selections]
+        bounds = []
+        for number, rows in selections:
+            if bounds:
+                check()
+            bounds.append(queried.coarse(number, rows, margin))
         self.coarse: Floats = np.concatenate(bounds)
         self.starts = [0, *accumulate(map(len, bounds))]
 

@@ -19,13 +19,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from itertools import accumulate, chain, pairwise
 from math import inf
-from typing import Final
+from typing import Final, Protocol
 
 import numpy as np
 
-from rayft.graph.storage.index.bit_codes import (
-    Floats,
-)
+from rayft.graph.storage.index.bit_codes import Floats
 from rayft.graph.storage.index.segments import DamagedSegmentError
 from rayft.graph.storage.index.vectors import BATCH_ROWS, VectorIndex, segment_of
 from rayft.graph.storage.reading.interface import GraphReads
@@ -58,6 +56,15 @@ _LATE_CANDIDATES_PER_HIT: Final = 0.1
 # A search that probes inverted lists looks for at least this many hits. Fewer hits would say too
 # little about whether the remaining lists can be skipped.
 _PROBED_HITS_MIN: Final = 10
+# A search of more vectors does not begin in generated code, which would give up half-way.
+_SHORT_SEARCH_ROWS_MAX = 262_144
+
+
+class SearchBudget(Protocol):
+    """The methods of a statement's ``Budget`` by which a search can be stopped."""
+
+    def check(self) -> None: ...
+    def before_long_step(self) -> None: ...
 
 
 def nearest(
@@ -66,16 +73,15 @@ def nearest(
     vector: Floats,
     count: int,
     keep: Keep | None = None,
-    check: Callable[[], None] = lambda: None,
+    budget: SearchBudget | None = None,
 ) -> tuple[IntArray, Floats]:
     """Find the ``count`` members of a vector index nearest to ``vector``, with their scores.
 
     Args:
         vector: normalised by the index (``VectorIndex.normalised``).
         keep: a filter that returns a mask of the ids that may be hits.
-        check: is called between pieces of work, and raises when time is up.
     """
-    return _TopHitsSearch(root, info, vector, count, keep, check).run(None)
+    return _TopHitsSearch(root, info, vector, count, keep, budget).run(None)
 
 
 def nearest_among(
@@ -84,10 +90,10 @@ def nearest_among(
     vector: Floats,
     count: int,
     ids: IntArray,
-    check: Callable[[], None],
+    budget: SearchBudget | None = None,
 ) -> tuple[IntArray, Floats]:
     """Like ``nearest``, among ``ids``, which are ascending and distinct."""
-    return _TopHitsSearch(root, info, vector, count, None, check).run(ids)
+    return _TopHitsSearch(root, info, vector, count, None, budget).run(ids)
 
 
 class _TopHitsSearch:
@@ -100,14 +106,18 @@ class _TopHitsSearch:
         vector: Floats,
         count: int,
         keep: Keep | None,
-        check: Callable[[], None],
+        budget: SearchBudget | None,
     ) -> None:
         index = root.serving_index(info)
         assert isinstance(index, VectorIndex), "only a vector index has vectors"
         self._root, self._index, self._vector, self._count = root, index, vector, count
-        self._keep, self._check = keep, check
+        self._keep, self._budget = keep, budget
         self._ids: IntArray = np.empty(0, np.int64)
         self._distances = np.empty(0, np.float64)
+
+    def _check(self) -> None:
+        if self._budget is not None:
+            self._budget.check()
 
     @property
     def _reach(self) -> float:
@@ -135,9 +145,12 @@ class _TopHitsSearch:
         parts = [part for part in all_parts if segment_of(part).dimensions == len(self._vector)]
         if not parts:
             return
+        size = sum([part.size for part in parts])
+        if size > _SHORT_SEARCH_ROWS_MAX and self._budget is not None:
+            self._budget.before_long_step()
         queried = QueriedParts(parts, self._vector, is_cosine=self._index.cosine)
         if among is None:
-            margin = self._index.margin(sum([part.size for part in parts]))
+            margin = self._index.margin(size)
             probes, scanned = plan_probes(queried, self._index.effort)
         else:
             rows = [segment_of(part).rows_of(part.places(among)) for part in queried.parts]
@@ -161,7 +174,7 @@ class _TopHitsSearch:
         """
         probed = [probe.selections() for probe in probes]
         selections = [*chain(*probed), *scanned]
-        bounds = DistanceBounds(queried, selections, margin)
+        bounds = DistanceBounds(queried, selections, margin, self._check)
         fine = self._search_rows(bounds)
         if not probes:
             return []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+from types import SimpleNamespace
 
 import numpy as np
 import pytest
@@ -283,8 +284,31 @@ def test_a_filter_finds_its_hits_in_distant_lists():
     info, query = graph.root.schema.indexes["i"].info, data[0].astype(np.float32)
     distant = np.take(graph.node_ids(), np.argsort(np.linalg.norm(data - query, axis=1))[-900:])
     kept, _ = nearest.nearest(graph.root, info, query, 3, lambda ids: np.isin(ids, distant))
-    among, _ = nearest.nearest_among(graph.root, info, query, 3, np.sort(distant), lambda: None)
+    among, _ = nearest.nearest_among(graph.root, info, query, 3, np.sort(distant))
     assert kept.tolist() == among.tolist() == distant[:3].tolist()
+
+
+@only_with_lists
+def test_a_new_segment_finds_its_centroids_without_a_scan_of_all_members(monkeypatch):
+    graph = indexed(clustered(1_000))
+    monkeypatch.delattr(vectors, "estimate_population")
+    write(graph, CREATE, clustered(500))
+    assert sum(each.size for each in segments(graph) if each.centroid_page) == 1_500
+
+
+def test_a_large_search_announces_itself_and_can_be_stopped_between_segments(monkeypatch):
+    monkeypatch.setattr(nearest, "_SHORT_SEARCH_ROWS_MAX", 1_000)
+    graph, events = indexed(data := normal(3_000)), []
+    budget = SimpleNamespace(
+        check=lambda: events.append("check"), before_long_step=lambda: events.append("long")
+    )
+    coarse = nearest.QueriedParts.coarse
+    monkeypatch.setattr(
+        nearest.QueriedParts, "coarse", lambda *given: events.append("scan") or coarse(*given)
+    )
+    info = graph.root.schema.indexes["i"].info
+    nearest.nearest(graph.root, info, data[0].astype(np.float32), 1, budget=budget)
+    assert events[:5] == ["long", "scan", "check", "scan", "check"]
 
 
 def test_bounds_on_cosines_rarely_fail(monkeypatch):
