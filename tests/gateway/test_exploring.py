@@ -470,6 +470,20 @@ def test_a_reload_keeps_other_relationships_apart(pages: dict[str, Any]) -> None
     assert drawn(page) == [4, 3]
 
 
+@pytest.mark.slow
+def test_undoing_open_restores_the_switch_for_other_relationships(pages: dict[str, Any]) -> None:
+    page = pages["guest"]
+    switch = page.get_by_label("Other relationships")
+    show_routes(page)
+    switch.check()
+    wait_for_rest(page)
+    reload_graph(page)
+    assert switch.is_checked()
+    press(page, "Undo")
+    wait_for_rest(page)
+    assert not switch.is_checked()
+
+
 def test_layouts(page: Any) -> None:
     places = partial(laid_out, page)
     tree = [[1, 0], [1, 2], [2, 3], [2, 4]]

@@ -98,6 +98,7 @@ export class Explorer extends GraphPanel {
       const rows = await Promise.all(reads.map((statement) => this.#rows(statement)));
       const { nodes, links } = model.entitiesOf(rows.flat());
       Object.assign(model, { layout: "automatic", colourKey, sizeKey, isScale });
+      const hadOthers = this.withOthers.checked;
       this.withOthers.checked = withOthers;
       model.steps.push({
         title: `Open ${name || "the last picture"}`,
@@ -107,6 +108,9 @@ export class Explorer extends GraphPanel {
         layout,
         missing: placeOf.size - nodes.length,
         statements: reads,
+        onUndo: () => {
+          this.withOthers.checked = hadOthers;
+        },
       });
       const placed = nodes.filter((node) => Number.isFinite(placeOf.get(node.id)?.x));
       for (const node of placed) Object.assign(node, placeOf.get(node.id));

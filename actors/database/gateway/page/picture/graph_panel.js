@@ -129,7 +129,7 @@ export class GraphPanel {
   /** Removes the last step. If that step replaced the arrangement, restores the earlier one. */
   #undo() {
     const { model } = this;
-    model.steps.pop();
+    model.steps.pop()?.onUndo?.();
     const earlier = this.#arrangements.get(model.arrangingStep ?? model);
     if (!earlier || model.arrangingStep === this.#arrangingStep) return;
     Object.assign(model, earlier.style);
