@@ -40,7 +40,7 @@ def _ping(address: str) -> None:
     A write is one entry in the log, which a majority of the servers must store. It changes nothing
     in the graph. Exit status: 0 if all servers answer, 1 otherwise.
 
-    If the cluster has several groups, this is done for each of them.
+    If the cluster has several groups, the command writes and reads in each group.
     """
     try:
         with connected(address) as driver, driver.session() as session:

@@ -54,8 +54,8 @@ class _Alias(ModuleType):
         module = BETWEEN_SERVERS.get(self.__name__, {}).get(name)
         if module is None:
             raise AttributeError(
-                f"module {self.__name__!r} has no attribute {name!r}: in this process, Rayft uses "
-                "that module name for classes of its earlier releases"
+                f"module {self.__name__!r} has no attribute {name!r}: Rayft's servers reserve "
+                "this module name. If you meant a module of your own, rename it"
             )
         return getattr(import_module(module), name)
 

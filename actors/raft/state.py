@@ -112,7 +112,7 @@ class Receiving:
 
 
 class State:
-    """One server's Raft state. Functions of the role modules change it; users read ``core``."""
+    """One server's mutable Raft state. Code outside this package uses it through ``core.py``."""
 
     __slots__ = (
         "_applied_configuration",

@@ -406,7 +406,7 @@ def write_vector(out: bytearray, vector: Vector) -> None:
     elif kind is Kind.BOOL:
         out += np.packbits(vector.data).tobytes()
     else:
-        raise TypeError(f"a {kind.name} vector cannot be a property")
+        raise TypeError(f"values of the type {kind.name} cannot be stored as properties")
 
 
 def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:

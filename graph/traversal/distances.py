@@ -31,8 +31,8 @@ __all__ = ["FAR", "Distances", "behind_bridges", "step_work"]
 FAR: Final = np.iinfo(np.int64).max // 4
 # The fixed cost of expanding one level, in units of the work for one relationship.
 _STEP_WORK = 256
-# The work that the backward search may do up front. It gets a head start because each distance
-# bound that proves too low restarts the enumeration.
+# The backward search's initial budget, in relationships. Good distance bounds are needed early,
+# because the caller must enumerate its trails again whenever a bound proves too low.
 _FIRST_WORK = 4_096
 
 

@@ -95,7 +95,7 @@ def test_seeds_with_damaged_logs(processes: Any) -> None:
 
 @pytest.mark.extended
 def test_seeds_with_a_witness(processes: Any) -> None:
-    """The given number of runs, and further ones until a witness has led."""
+    """Run batches of ``WITNESS_SEEDS`` seeds until a witness has led."""
     led = 0
     for first in range(0, 10 * WITNESS_SEEDS, WITNESS_SEEDS):
         for result in processes.imap(run_with_witness, range(first, first + WITNESS_SEEDS)):

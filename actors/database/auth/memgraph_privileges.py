@@ -120,8 +120,9 @@ def _narrowing(
 ) -> Iterator[RolePrivilege]:
     """Yield a user's direct grants on labels, for a database accessed only through a role.
 
-    A rule for a label normally overrides the rules for ``*``. In such a database, a direct grant
-    may only reduce what the ``*`` rules in ``counted`` allow, and never adds to it.
+    These grants can only narrow the access that the rules in ``counted`` give. For example, if the
+    role may update ``*`` and the user was granted only READ on ``:A``, the user cannot update
+    ``:A``. A permission that the role lacks on ``*`` is not granted.
     """
     ruled = {(one.element, one.name) for one in counted}
     for_all = {(one.element, one.key) for one in counted if not one.name}
@@ -164,11 +165,13 @@ def _of_clauses(granted: set[str], denied: set[str]) -> Iterator[RolePrivilege]:
 def _of_elements(
     rules: list[RolePrivilege], element: str, clauses: set[str], is_mixed: bool
 ) -> Iterator[RolePrivilege]:
-    """Join the permissions on nodes or on relationships with the clauses that are granted.
+    """Translate Memgraph's rules for labels or types into Neo4j-style privileges.
 
-    The rules for a label or type override those for ``*``, so they may allow more or less. But a
-    denial of ``*`` is not overridden if the user also has Neo4j-style grants ON GRAPH
-    (``is_mixed``), because it must cancel those, too.
+    An action needs both a permission in ``rules`` and its clause in ``clauses``. A rule for one
+    label or type overrides the rules for ``*``.
+
+    ``is_mixed`` means that the user also has Neo4j-style grants ON GRAPH. A denial on ``*`` is then
+    never overridden, because it must cancel those grants, too.
     """
     denied = {(one.name, one.key) for one in rules if one.denied}
     granted = {(one.name, one.key) for one in rules} - denied

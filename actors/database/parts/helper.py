@@ -48,12 +48,13 @@ class _Read:
 
 
 class Helper:
-    """Runs the parts of other processes' reads. Thread-safe.
+    """Runs parts of the parallel reads that other processes coordinate. Thread-safe.
 
     Args:
-        threads: none in a server that has no graph.
-        in_lane: queues a task for the thread that applies the log, which then applies what it has.
-        executor: gives the process's executor, which has its context and its memory.
+        threads: the thread pool for the parts. It is empty on a witness, which has no graph.
+        in_lane: queues a task for the thread that applies the log. This also wakes that thread,
+            so that it applies any deferred entries.
+        executor: returns the executor, which provides the statement context and the memory pool.
     """
 
     def __init__(

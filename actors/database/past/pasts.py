@@ -126,8 +126,9 @@ class Pasts:
         past = self.get(record.number)
         if past is None or index < past.oldest.log_index:
             raise GraphError(
-                f"it needs the database '{record.name}' as it was at log index {index}, which is "
-                "earlier than the state that was loaded"
+                f"a reset or a branch in the log needs the database '{record.name}' as it was at "
+                f"log index {index}, which is earlier than the state that was loaded. Replay the "
+                "log from an older backup"
             )
         found = self.find(past, PastPosition.at_index(index), present, index)
         return (found.build() if isinstance(found, Recipe) else found).root.fork()

@@ -262,7 +262,11 @@ class _RestoreRun:
             self.access.restore_users({**others, **self.targets})
 
     def _keep_fallback(self) -> None:
-        """Set the default database's option ``fallback`` if the saved cluster relied on it."""
+        """Set the default database's option ``fallback`` if the saved cluster relied on it.
+
+        The option makes CREATE DATABASE fail, as it did before 0.3.0. Programs that fell back to
+        ``neo4j`` after that failure then still find their data.
+        """
         head = self._contents.head
         is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
         in_place = any(

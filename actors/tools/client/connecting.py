@@ -93,7 +93,7 @@ def connect(
 
 
 def _embedded(root: Path, arguments: tuple[int, bool, int | None], name: str | None) -> Database:
-    """A handle to this program's embedded servers for ``root``, which are started if needed."""
+    """Connect to the servers for the directory ``root``. The first call starts their processes."""
     from rayft.actors.launch.embedded import EmbeddedDatabase
 
     key = os.getpid(), root

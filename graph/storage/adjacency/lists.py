@@ -59,7 +59,7 @@ _BULK_ENTRIES = 512
 # A bulk batch goes to the write buffer if it touches at least ``_BUFFERED_GROUPS_MIN`` groups, and
 # averages fewer than ``_BUFFERED_ENTRIES_MAX`` entries per group.
 _BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
-# Above this many of a node's entries in a run, reads return views: the caller may stop early.
+# If a node has more entries than this in a run, reads return views: the caller may stop early.
 LISTED_MAX = 256
 # *Debt* is the read work that a flat copy would have saved. Its unit is the time that an expansion
 # spends on one run. These constants give the work that equals one unit: nodes read one by one,

@@ -201,6 +201,7 @@ def _comparable(values: Iterable[Any]) -> set[Any]:
 class _AnchorGroup:
     """The anchors of all statements whose patterns have the same hop count and types.
 
+    An anchor is a constant by which a pattern finds a node, as in ``(n {id: 7})``.
     Statements are identified by their position in the transaction, counted from 1.
     """
 

@@ -145,7 +145,7 @@ class Erasure:
         names = _names(self._disk, self._snapshots.directory)
         files = {name for name in names if not name.endswith(spares.SUFFIX)}
         if (yield from self._space.empty_files(0.0, clean)):
-            raise GraphError("a file is damaged, or its disk has no room to rewrite it")
+            raise GraphError("a data file is damaged, or the disk is too full to rewrite it")
         if (yield from self._await_archive(last, wanted.request.awaits_archive)):
             yield from self._await_removal(segments, files)
         else:

@@ -54,7 +54,7 @@ class _HopLevel:
 
 
 class EndsOperator(Operator):
-    """From bound nodes to the nodes at the other end of a pattern."""
+    """For each row's source node, finds the distinct end nodes of a fixed-length pattern."""
 
     __slots__ = ("hops", "input", "source", "target")
 

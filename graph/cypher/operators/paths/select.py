@@ -226,10 +226,13 @@ class SelectPathsOperator(Operator):
     def _chosen(
         self, found: Chunk, counts: IntArray, least: int
     ) -> tuple[IntArray, IntArray, BoolArray]:
-        """The row of each path, which paths are wanted, and the rows that have enough of them.
+        """Select the shortest paths in ``found``: ``counts[row]`` paths or groups per input row.
 
-        All paths shorter than ``least`` have been found. So a row is finished if it has enough
-        paths below that length.
+        The search is complete only for lengths below ``least``. So an input row is finished once
+        it has enough paths below that length.
+
+        Returns:
+            Each path's input row, the indexes of the selected paths, and a mask of finished rows.
         """
         rows, lengths = found.columns[self.row].data, self._lengths(found)
         order = np.lexsort((lengths, rows))

@@ -70,9 +70,9 @@ class Accumulator:
         self._aggregate.update(state, groups, count, arguments)
         refuses = self._execution.context.refuses_float_sums
         if refuses and type(state) is SumState and len(state.floats):
+            # ``Division`` catches this error, and runs the query again serially.
             raise CypherArgumentError(
-                "A sum of floats cannot be computed in parts, because its result depends on their "
-                "order."
+                "This query must run serially: a parallel sum of floats could round differently."
             )
 
     def finish(self, name: str, count: int) -> Iterator[Chunk]:

@@ -19,7 +19,7 @@ import { Sidebar } from "./sidebar.js";
 // Older frames are removed, because each holds its rows in memory.
 const FRAMES_MAX = 20;
 const PROFILED_ROWS_MAX = 100_000;
-// Memgraph's USE DATABASE applies to one connection, but each HTTP request has a new connection.
+// Memgraph's USE DATABASE applies to one session, but each HTTP request has its own session.
 const USE_DATABASE = /^USE\s+DATABASE\s+(\S+)$/i;
 
 export class QueryView {
