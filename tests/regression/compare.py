@@ -99,6 +99,9 @@ def verdict(statement, current, releases, *, timed) -> tuple[str, str]:
             new = min(new, current.run(statement, seconds_max).seconds)
     if now.status == "stopped" or (timed and _is_slower(old, new)):
         return "SLOWER", f"{now.status} after {new * 1e3:.0f} ms; {name}: {old * 1e3:.1f} ms"
+    oldest, *_, newest = before.values()
+    if timed and oldest.status == "answered" and _is_slower(oldest.seconds, newest.seconds):
+        return "slow only in the last release", ""
     return "faster" if timed and _is_slower(new, old) else "same", ""
 
 
