@@ -21,6 +21,7 @@ share what analysis finds. What is not lifted, and why:
 * The 1 of LIMIT 1, which makes duplicate rows irrelevant.
 * 0 and 1 in a comparison with ``COUNT { }`` or the size of a list. The plan depends on them.
 * 0, 1 and 2 soon after ``all(i IN range``, where they may index consecutive steps of a path.
+  Also the end of that range, if it has one digit.
 * 0, 1 and 2 after ``..-``, as in ``nodes(p)[1..-1]``, where a condition may prune the path.
 * Strings that are compared with ``type(r)`` or sought in ``labels(n)``. They become type or label
   tests.
@@ -74,7 +75,8 @@ _NAMES: Final = frozenset({"FOREACH", "INSERT"})
 _PARENTHESIS: Final = re.compile(r"\s*\(")
 _COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*([<>]=?|=|<>)\s*$")
 _COUNT_FOLLOWS: Final = re.compile(r"(?i)\s*+([<>]=?|=|<>)\s*+(count\s*+\{|size\(\s*+\[)")
-_OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*\w++\s+in\s+range)")
+_OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*+\[?\s*+\w++\s+in\s+range)")
+_LAST_PLACE: Final = re.compile(_OVER_PLACES.pattern + r"\(\s*+[01]\s*+,\s*+$")
 _TYPE_BEFORE: Final = re.compile(r"\((?i:(?<=\btype\()\w++\)\s*+(=\s*+|in\s*+\[[^\]]*+))$")
 _NAMES_AFTER: Final = re.compile(r"(?i)\s*+(=\s*+type|in\s++labels)\(")
 # After DISTINCT or an aggregate in a WITH, an expression in its WHERE may have to equal a projected
@@ -216,7 +218,7 @@ def _shapes_plan(written: str, text: str, start: int) -> bool:
         is_type = _TYPE_BEFORE.search(text, max(start - 256, 0), start)
         return bool(is_type or _NAMES_AFTER.match(text, start + len(written)))
     if written not in ("0", "1", "2"):
-        return False
+        return len(written) == 1 and bool(_LAST_PLACE.search(text, max(start - 32, 0), start))
     if text.endswith("..-", 0, start):
         return True
     if written != "2" and _COUNT_COMPARED.search(text, max(start - 16, 0), start):

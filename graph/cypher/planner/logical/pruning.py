@@ -35,6 +35,7 @@ from rayft.graph.cypher.planner.logical.operators import (
     computed,
     repeated_elements,
 )
+from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import (
     Names,
     derived_name,
@@ -160,7 +161,10 @@ class _Pruner:
         value = listed.arguments[0]
         match node.arguments[0]:
             case s.Variable(source) if source == name:
-                return replace(listed, name="count")
+                # A map or list that is written out is never null.
+                is_built = isinstance(value, (s.ListLiteral, s.MapLiteral)) and not listed.distinct
+                is_each_row = is_built and not self._can_fail(value)
+                return s.CountStar() if is_each_row else replace(listed, name="count")
             case s.ListComprehension(each, s.Variable(source), test) as part if source == name:
                 if test is None or free_variables(test) != {each} or has_pattern((part, value)):
                     return None
@@ -177,23 +181,37 @@ class _Pruner:
         (name, value), *others = grouping.aggregates
         if others or (listed := _as_collect(value)) is None or self._can_fail(listed):
             return []
-        end = next((at for at, each in enumerate(self._later, 1) if not _only_passes(each)), 0)
-        unnest = self._later[end - 1] if end else None
-        if not isinstance(unnest, Unnest) or unnest.source != s.Variable(name):
+        end, names = _after_aliases(self._later, name)
+        if end == len(self._later) or not isinstance(unnest := self._later[end], Unnest):
             return []
-        if self._is_read(name, end) or not self._may_ungroup(grouping, self._later[end:]):
+        unnest, each_element = self._without_comprehension(unnest)
+        later = [*each_element, *self._later[end + 1 :]]
+        read = self._needed.union(*[operator.reads for operator in later])
+        if unnest.source not in map(s.Variable, names) or names & read:
             return []
-        del self._later[:end]
+        if not self._may_ungroup(grouping, later, read):
+            return []
+        del self._later[: end + 1]
         items = (*grouping.keys, (unnest.variable, listed.arguments[0]))
         rows = [Projecting(items), Selection((s.IsNull(s.Variable(unnest.variable), True),))]
         if listed.distinct:
             rows.insert(1, Deduplication(tuple(s.Variable(column) for column, _ in items)))
-        return rows
+        return rows + each_element
 
-    def _may_ungroup(self, grouping: Grouping, later: _Plan) -> bool:
+    def _without_comprehension(self, unnest: Unnest) -> tuple[Unnest, _Plan]:
+        """Split ``UNWIND [x IN l WHERE p | f]`` into ``UNWIND l AS x`` and further operators."""
+        source = unnest.source
+        if not isinstance(source, s.ListComprehension) or self._can_fail(source):
+            return unnest, []
+        value = source.projection or s.Variable(source.variable)
+        tests = [Selection(tuple(conjuncts(source.predicate)))] if source.predicate else []
+        projection = Projecting(((unnest.variable, value),))
+        return Unnest(source.source, source.variable), [*tests, projection]
+
+    def _may_ungroup(self, grouping: Grouping, later: _Plan, read: Names) -> bool:
         """Whether the result stays the same if the rows of a group are no longer adjacent."""
         # Keys that are not entities can be equal but distinguishable, such as 1 and 1.0.
-        if any(kind_of(key, self._types) not in ENTITIES for _, key in grouping.keys):
+        if any(kind_of(key, self._types) not in ENTITIES for n, key in grouping.keys if n in read):
             return False
         unordered = (PatternJoin, Projecting, Selection)  # matches come in no promised order
         is_ordered = not all(isinstance(each, unordered) for each in self._earlier)
@@ -204,8 +222,17 @@ def _as_collect(value: s.Expression) -> s.FunctionCall | None:
     return value if isinstance(value, s.FunctionCall) and value.name == "collect" else None
 
 
-def _only_passes(operator: LogicalOperator) -> bool:
-    return isinstance(operator, Projecting) and not computed(operator.items)
+def _after_aliases(plan: _Plan, name: str) -> tuple[int, set[str]]:
+    """Count the first operators that at most rename a variable, and return all of its names."""
+    names = {name}
+    for at, operator in enumerate(plan):
+        if not isinstance(operator, Projecting):
+            return at, names
+        values = computed(operator.items)
+        if not all(isinstance(each, s.Variable) and each.name in names for each in values.values()):
+            return at, names
+        names.update(values)
+    return len(plan), names
 
 
 def _ignores_order(plan: _Plan, *, is_ordered: bool) -> bool:

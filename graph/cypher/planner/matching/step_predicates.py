@@ -142,7 +142,8 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
         elif edge.variable in path.relationships:
             paths.append(lists)
     for each in [predicate.expression for predicate in graph.predicates]:
-        tests = [test for lists in paths for test in _pair_tests(each, lists)]
+        relative = _relative_to_size(each, edge)
+        tests = [test for lists in paths for test in _pair_tests(relative, lists)]
         tests += _inner_tests(each, paths, *begin)
         for test in tests or (_prefix_tests(each, own) if edge.left in bound else ()):
             names = free_variables(test)
@@ -155,8 +156,19 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
                 edge.pair_test = all_of([*conjuncts(edge.pair_test), test])
             elif of_nodes and not of_relationships:
                 edge.test = all_of([*conjuncts(edge.test), test])
-            if is_total and bool(of_nodes) != bool(of_relationships) and _pair_tests(each, own):
+            if is_total and bool(of_nodes) != bool(of_relationships) and _pair_tests(relative, own):
                 graph.discard([each])
+
+
+def _relative_to_size(test: s.Expression, edge: Edge) -> s.Expression:
+    """Write a quantifier's ``range(0, 3)`` as ``range(0, size(r) - 2)``, if the edge is ``r*5``."""
+    match test:
+        case s.Quantifier(source=s.FunctionCall("range", (low, s.Literal(int(high))))):
+            if edge.minimum == edge.maximum:
+                size = call("size", s.Variable(edge.variable))
+                last = s.Binary("-", size, s.Literal(edge.minimum - high))
+                return replace(test, source=call("range", low, last))
+    return test
 
 
 def _inner_tests(
