@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.plan.walk import steps_of
 
 __all__ = ["has_many_paths"]
@@ -16,9 +17,10 @@ _ROWS_MIN = 6_000
 def has_many_paths(listing: p.Plan, runs: float) -> bool:
     """Whether a plan that lists paths for ``runs`` outer rows is worth replacing by counts."""
     steps = steps_of(listing)
-    fans_out = any(
-        isinstance(step, (p.Repeat, p.VariableExpand))
-        and step.rows >= _PATHS_MIN * max(step.input.rows, 1.0)
-        for step in steps
-    )
-    return fans_out and runs * max(step.rows for step in steps) >= _ROWS_MIN
+    repeated = [step for step in steps if isinstance(step, (p.Repeat, p.VariableExpand))]
+    if not any(step.rows >= _PATHS_MIN * max(step.input.rows, 1.0) for step in repeated):
+        return False
+    # Later steps are counted without a split, unless they must avoid the paths' relationships.
+    lists = frozenset[str]().union(*map(bound_by, repeated))
+    tied = any(isinstance(step, p.Expand) and lists & {*step.distinct_from} for step in steps)
+    return runs * max(step.rows for step in (steps if tied else repeated)) >= _ROWS_MIN

@@ -68,6 +68,8 @@ _MEASURED_ROWS = 3
 _JOINED_SHARE = 0.05
 # An expansion that follows less than this share of a type's relationships seldom repeats one.
 _REPEATED_SHARE = 0.25
+# Below this number of relationships per row, counting them saves little over listing them.
+_SPARSE_DEGREE = 3
 # The steps whose variables are never null.
 _MATCHING: tuple[type, ...] = (p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
 _MATCHING += (p.BuildPath, p.Expand, p.VariableExpand)
@@ -412,6 +414,8 @@ def _run_of(
     fixed = _FIXED_ROWS * (len(pattern.links) + len(terms or ()))
     if terms is None or work * place.rows < fixed:
         return None
+    if len(terms) > 1 and _is_sparse(listed, asked.statistics, place.rows):
+        return None
     measured_rows = sum([asked.statistics.relationships_of(link.types) for link in links])
     if work * place.rows < _MEASURED_ROWS * measured_rows:
         return None
@@ -443,6 +447,20 @@ def _run_of(
     )
     parts = {node: tuple(own) for node, own in gathered.parts.items()}
     return _PatternSteps(run, shape, parts)
+
+
+def _is_sparse(listed: Sequence[p.Step], statistics: Statistics, runs: float) -> bool:
+    """Whether a run has only expansions that hardly branch, and that seldom repeat a relationship.
+
+    Each term of a count would then read about as many relationships as listing does.
+    """
+    return all(
+        isinstance(step, p.Expand)
+        and step.rows < _SPARSE_DEGREE * step.input.rows
+        and step.rows * runs < statistics.relationships_of(step.types)
+        for step in listed
+        if not isinstance(step, p.SemiApply)
+    )
 
 
 def _lists_last_link(last: p.Step, axes: set[str], statistics: Statistics, work: float) -> bool:

@@ -77,6 +77,10 @@ def _can_run_again(step: p.Plan) -> bool:
 
 
 def _fan_out(plan: p.Plan, names: frozenset[str]) -> float:
-    """By how much the steps that bind one of ``names`` are expected to multiply the rows."""
-    binding = [step for step in steps_of(plan) if names & bound_by(step)]
+    """By how much the steps that bind one of ``names`` are expected to multiply the rows.
+
+    A search for shortest paths does not count, because every part would have to repeat it.
+    """
+    joins = [step for step in steps_of(plan) if not isinstance(step, p.ShortestPath)]
+    binding = [step for step in joins if names & bound_by(step)]
     return float(prod(step.rows / max(step.input.rows, 1.0) for step in binding))

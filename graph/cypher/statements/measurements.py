@@ -120,6 +120,8 @@ class _SampleCount(Measurement):
         self._sample: tuple[str, IntArray, int] | None = None
         self._uses = 0
         self._skipped = 0  # the number of runs left to skip, after a sample had large values
+        # The hash of the last run's database and parameters, and the size that was found for them.
+        self._last: tuple[int, float | None] | None = None
 
     def _size(self, context: Context) -> float | None:
         if not _are_usable(self._test.parameters, context):
@@ -127,6 +129,15 @@ class _SampleCount(Measurement):
         if self._skipped > 0:
             self._skipped -= 1
             return None
+        given = [*map(context.parameters.get, self._test.parameters)]
+        key, last = hash((context.root.database, repr(given))), self._last
+        self._uses += 1
+        if last is None or last[0] != key or self._uses > _SAMPLE_USES:
+            self._last = key, None  # the size stays unknown if the predicate raises an error
+            self._last = last = key, self._counted(context)
+        return last[1]
+
+    def _counted(self, context: Context) -> float | None:
         values, total = self._sampled(context.root)
         if not _are_small(values):
             self._skipped = _SAMPLE_USES
@@ -138,7 +149,6 @@ class _SampleCount(Measurement):
 
     def _sampled(self, root: GraphReads) -> tuple[Vector, int]:
         probe, sample = self._probe, self._sample
-        self._uses += 1
         if sample is None or sample[0] != root.database or self._uses > _SAMPLE_USES:
             ids, total = Sample(root).some_holders(probe.entity, probe.label, probe.key)
             self._sample = sample = root.database, ids, total

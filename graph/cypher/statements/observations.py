@@ -35,6 +35,7 @@ _PREDICATES_MAX, _CORRECTIONS_MAX = 4, 64
 _GROWTH_MAX = 2
 # A plan without one of these steps has no join order to improve.
 _JOINS = (p.Cartesian, p.Expand, p.HashJoin, p.Repeat, p.ShortestPath, p.VariableExpand)
+_RANGE_OPERATORS = ("<", "<=", ">", ">=", "STARTS_WITH")
 
 _Key = tuple[s.Expression, int]  # a predicate, and the hash of its parameters and database
 
@@ -125,8 +126,12 @@ class _ObservedOperator(Operator):
 
 
 def _is_far_off(count: PredicateCount) -> bool:
-    """Whether a predicate on the properties of one variable was badly estimated."""
+    """Whether a predicate on one variable, or a range, was badly estimated."""
     if count.candidates < _CANDIDATES_MIN or isinstance(count.test, s.HasLabels):
         return False
     fewer, more = sorted((count.passed, count.expected))
-    return more > _RATIO_MAX * max(fewer, _ROWS_MIN) and len(free_variables(count.test)) == 1
+    if more <= _RATIO_MAX * max(fewer, _ROWS_MIN):
+        return False
+    # A bound that comes from the rows, as in ``a.id > newest``, cannot be measured before a run.
+    is_range = isinstance(count.test, s.Binary) and count.test.operator in _RANGE_OPERATORS
+    return is_range or len(free_variables(count.test)) == 1

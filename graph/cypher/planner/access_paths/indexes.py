@@ -18,6 +18,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Set
 from copy import copy
 from dataclasses import dataclass, replace
+from math import prod
 from typing import NamedTuple
 
 from rayft.graph.cypher import plan as p
@@ -48,7 +49,7 @@ IN_ROWS = 5.0  # the assumed length of a list whose value is not known
 _WIDER = 1.01
 # The selectivity of a range with 0, 1 or 2 bounds whose values are not known.
 _BOUNDED_SHARES = (1.0, 0.3, 0.1)
-# In an index with fewer entries, the size of a range is guessed and not counted, because the
+# In an index with fewer entries, a count can only raise the guessed size of a range, because the
 # statement itself may add many more.
 _COUNTED_ENTRIES_MIN = 100
 # The minimum estimate for a range. An empty range may grow while its plan is cached, so it must not
@@ -188,15 +189,20 @@ class _IndexCandidate(NamedTuple):
         """The entries expected in a range: by its values if they are known, or else by a guess."""
         index, length = self.used, len(part.equal)
         bounds = len(part.given) - length
-        if bounds and index.size >= _COUNTED_ENTRIES_MIN:
+        counted = None
+        if bounds and max(index.size, self.statistics.relationships) >= _COUNTED_ENTRIES_MIN:
             counted = measured_range(self.wanted, self.label, index.keys, self.statistics)
-            if counted is not None:
-                return min(max(counted, _RANGE_ROWS_MIN), index.size)
+        if counted is not None and index.size >= _COUNTED_ENTRIES_MIN:
+            return min(max(counted, _RANGE_ROWS_MIN), index.size)
         # An index on exactly the keys with equalities gives the best estimate for that prefix.
         exact = [i for i in self.indexes if (i.keys, i.kind) == (index.keys[:length], "range")]
         rows = exact[0].rows_of() * _WIDER if exact else index.rows_of(length)
         share = _BOUNDED_SHARES[bounds] if part.prefix is None else _SEARCHES["STARTS_WITH"]
-        return max(rows * share, 1.0)
+        if observed := self.statistics.observed:
+            tests = [each.test for each in self.wanted.bounds(index.keys[length])]
+            if shares := [observed[test] for test in tests if test in observed]:
+                return max(rows * prod(shares), _RANGE_ROWS_MIN)
+        return max(rows * share, counted or 1.0, 1.0)
 
     def _by_list(self, key: str, listed: Compared) -> Iterator[AccessPath]:
         """Yield the path for ``key IN list``. A composite index does one lookup for each member."""

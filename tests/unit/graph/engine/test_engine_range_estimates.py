@@ -175,6 +175,21 @@ def test_a_filter_that_has_left_far_too_few_rows_gets_another_plan(graph):
     assert [start_of(graph, text, x=x) for x in ("p77", "p77", "p.*", "p77")] == [*"baba"]
 
 
+def test_a_range_whose_bound_comes_from_the_rows_gets_another_plan(graph):
+    text = f"UNWIND [997] AS low {TEXT.format('a.id > low')}"
+    graph.engine.code_generation = NEVER
+    for uses_range in (False, True):
+        result = graph.result(f"PROFILE {text}")
+        assert result.rows()
+        assert ("NodeIndexRange" in str(result.plan)) == uses_range
+
+
+def test_a_range_of_a_small_index_is_not_taken_for_less_than_it_holds(graph):
+    graph.run("CREATE INDEX FOR (n:City) ON (n.id)")
+    graph.run("UNWIND range(1, 50) AS i CREATE (:City {id: i})")
+    assert estimate_of(graph, "MATCH (c:City) WHERE 1 < c.id < 47 RETURN c") == 45
+
+
 def test_a_correction_is_withdrawn_if_its_plan_does_more_work(graph):
     graph.run(
         "UNWIND range(1, 300) AS i CREATE (n:P {name: 'island'}) WITH collect(n) AS all"
