@@ -7,7 +7,7 @@ from collections.abc import Collection
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.properties import streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
-from rayft.graph.cypher.compiler.remainders import guarded_input
+from rayft.graph.cypher.compiler.remainders import guarded_input, remainder_check
 from rayft.graph.cypher.functions.aggregates import make_aggregate
 from rayft.graph.cypher.operators import (
     aggregate,
@@ -38,7 +38,8 @@ def _filter(compiler: Compiler, plan: p.Filter, outer: Columns) -> tuple[Operato
     predicate = compiler.expression(plan.predicate, columns)
     share = plan.rows / plan.input.rows if plan.rows < plan.input.rows else 1.0
     estimate = PredicateEstimate(plan.predicate, 1.0 if is_recheck(plan) else share)
-    return rows.FilterOperator(source, predicate, plan.timing, estimate), columns
+    remainder = remainder_check(compiler, plan)
+    return rows.FilterOperator(source, predicate, plan.timing, estimate, remainder), columns
 
 
 def _extend(compiler: Compiler, plan: p.Extend, outer: Columns) -> tuple[Operator, Columns]:

@@ -21,7 +21,12 @@ from rayft.graph.errors import CypherTypeError, GraphError
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["FallbackNode", "PredicateFallbackNode", "caught_predicate_error"]
+__all__ = [
+    "FallbackNode",
+    "PredicateFallbackNode",
+    "caught_predicate_error",
+    "record_predicate_error",
+]
 
 _Compile = Callable[[s.Expression], Compiled]
 _Pieces = list[tuple[IntArray, Vector]]  # row numbers, and the values of those rows
@@ -73,17 +78,22 @@ class PredicateFallbackNode(FallbackNode):
         self.properties = [*map(compile_part, read)]
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
+        whole = None
         try:
-            return Vector(Kind.BOOL, accepted_rows(self.first.compiled.evaluate(chunk, context)))
+            whole = self.first.compiled.evaluate(chunk, context)
+            return Vector(Kind.BOOL, accepted_rows(whole))
         except GraphError as error:
             if not is_value_error(error):
                 raise
-            context.cache[caught_predicate_error] = error.with_traceback(None)
-        read, default = narrow(chunk, self.names), bool(self.otherwise.value(context))
+            record_predicate_error(context, error)
+        default = bool(self.otherwise.value(context))
+        if whole is not None:  # every row has a value, but some values are not booleans
+            return Vector(Kind.BOOL, _truths(whole, default))
+        read = narrow(chunk, self.names)
         equals, mask = self._first_equals(read, context), np.full(chunk.length, default)
         firsts = np.flatnonzero(equals == np.arange(chunk.length))
         for rows, values in self.first.evaluate(read.take(firsts, len(firsts)), context)[0]:
-            mask[firsts[rows]] = [bool(v) if type(v) in _TRUTHS else default for v in boxed(values)]
+            mask[firsts[rows]] = _truths(values, default)
         return Vector(Kind.BOOL, mask[equals])
 
     def _first_equals(self, chunk: Chunk, context: Context) -> IntArray:
@@ -105,12 +115,22 @@ class PredicateFallbackNode(FallbackNode):
         return np.fromiter(rows, np.int64, chunk.length)
 
 
+def _truths(values: Vector, default: bool) -> BoolArray:
+    """The values as a filter sees them, with ``default`` for those that are no predicates."""
+    truths = [v is True or (bool(v) if type(v) in _TRUTHS else default) for v in boxed(values)]
+    return np.array(truths, np.bool_)
+
+
 def _equality_keys(values: list[object]) -> list[object]:
     """A hashable key for each value. Values with equal keys behave alike."""
     types = {*map(type, values)}
     if types.issubset(_EXACT) and not types >= {bool, int}:  # Python takes True for 1
         return values
     return [(type(v), v) if type(v) in _EXACT else row for row, v in enumerate(values)]
+
+
+def record_predicate_error(context: Context, error: GraphError) -> None:
+    context.cache[caught_predicate_error] = error.with_traceback(None)
 
 
 def caught_predicate_error(context: Context) -> GraphError | None:

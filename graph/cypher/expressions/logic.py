@@ -41,6 +41,9 @@ __all__ = [
     "true_rows",
 ]
 
+# The codes for reading a deleted entity, and for an exception in a user-defined function.
+_VALUE_CODES = (ENTITY_NOT_FOUND, "Neo.ClientError.Procedure.ProcedureCallFailed")
+
 
 def as_bools(vector: Vector) -> tuple[BoolArray, BoolArray | None]:
     """Return the masks of true and of non-null values. The second may be None without nulls.
@@ -92,8 +95,7 @@ def is_value_error(error: GraphError) -> bool:
 
     Any other error ends the statement at once.
     """
-    is_deleted = error.code == ENTITY_NOT_FOUND
-    return is_deleted or isinstance(error, (CypherArgumentError, CypherTypeError))
+    return error.code in _VALUE_CODES or isinstance(error, (CypherArgumentError, CypherTypeError))
 
 
 class JunctionNode(Compiled):

@@ -19,6 +19,7 @@ from typing import Any, TypeVar
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.fallback import record_predicate_error
 from rayft.graph.cypher.expressions.labels import rows_by_names
 from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import Execution, Operator
@@ -34,6 +35,7 @@ __all__ = [
     "KeyGuardOperator",
     "attempts",
     "defer_error",
+    "guarded_rows",
     "has_deferred_error",
     "lookup_values",
     "passing_rows",
@@ -92,11 +94,53 @@ def passing_rows(
     """The mask of the rows that a filtering step keeps."""
     if timing is Timing.WRITTEN or (timing is Timing.RECHECK and has_deferred_error(execution)):
         return test(chunk)
+    if timing is Timing.CAUGHT:
+        return _passing_without_error(test, chunk, execution)
     mask = np.ones(chunk.length, np.bool_)
     if timing is Timing.EARLY:
         for rows, passed in attempts(test, chunk, execution, _FILTER_ERRORS_MAX):
             if passed is not None:
                 mask[rows] = passed
+    return mask
+
+
+def _passing_without_error(
+    test: Callable[[Chunk], BoolArray], chunk: Chunk, execution: Execution
+) -> BoolArray:
+    def recording(rows: Chunk) -> BoolArray:
+        try:
+            return test(rows)
+        except GraphError as error:
+            if is_value_error(error):
+                record_predicate_error(execution.context, error)
+            raise
+
+    mask = np.zeros(chunk.length, np.bool_)
+    for rows, passed in attempts(recording, chunk, execution):
+        if passed is not None:
+            mask[rows] = passed
+    return mask
+
+
+def guarded_rows(
+    test: Callable[[Chunk], BoolArray],
+    remainder: RemainderCheck,
+    chunk: Chunk,
+    execution: Execution,
+) -> BoolArray:
+    """The mask of the rows that pass a predicate which has no recheck.
+
+    A slice that fails is tested again without the rows that cannot match the ``remainder``. An
+    error of that test is raised, so a row for which the predicate fails never passes.
+    """
+    mask, failed = np.zeros(chunk.length, np.bool_), list[int]()
+    for part, passed in attempts(test, chunk, execution, _FILTER_ERRORS_MAX):
+        if passed is None:
+            failed += range(part.start, part.stop)
+        else:
+            mask[part] = passed
+    if len(rows := matching_rows(remainder, execution, chunk, sorted(failed))):
+        mask[rows] = test(chunk.take(rows, len(rows)))
     return mask
 
 

@@ -88,8 +88,12 @@ class RemainderCheck:
         cache, paths = execution.context.cache, RemainderQuery.CHECKED_PATHS
         if cache.get(self) is chunk:
             return
+        # Few paths are listed fastest. If a chunk had too many, the later ones skip this trial.
+        has_few = cache.get((self, paths), True)
+        has_few = has_few and self._run(paths, execution, chunk, _TRIAL_WORK_MAX) is not None
+        cache[self, paths] = has_few
         is_harmless = (
-            self._run(paths, execution, chunk, _TRIAL_WORK_MAX) is not None
+            has_few
             or self._attempt(RemainderQuery.FAILING_WALKS, execution, chunk) == []
             or self._run(paths, execution, chunk, _WORK_MAX) is not None
         )

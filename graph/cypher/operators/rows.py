@@ -20,8 +20,10 @@ from rayft.graph.cypher.operators.base import (
     true_rows,
 )
 from rayft.graph.cypher.operators.deferred_errors import (
+    guarded_rows,
     passing_rows,
 )
+from rayft.graph.cypher.operators.remainders import RemainderCheck
 from rayft.graph.cypher.operators.row_counts import COUNTED_ROWS_MIN, PredicateEstimate
 from rayft.graph.cypher.plan import Timing
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
@@ -52,11 +54,17 @@ __all__ = [
 class FilterOperator(Operator):
     """Rows for which the predicate is true."""
 
-    __slots__ = ("estimate", "input", "predicate", "timing")
+    __slots__ = ("estimate", "input", "predicate", "remainder", "timing")
 
     def __init__(
-        self, input: Operator, predicate: Compiled, timing: Timing, estimate: PredicateEstimate
+        self,
+        input: Operator,
+        predicate: Compiled,
+        timing: Timing,
+        estimate: PredicateEstimate,
+        remainder: RemainderCheck | None,
     ) -> None:
+        self.remainder = remainder
         self.estimate = estimate
         self.input = input
         self.predicate = predicate
@@ -73,7 +81,10 @@ class FilterOperator(Operator):
 
         for chunk in by_bytes(self.input.stream(execution), self.keys_read, execution):
             budget.check()
-            mask = passing_rows(test, self.timing, chunk, execution)
+            if self.remainder is None:
+                mask = passing_rows(test, self.timing, chunk, execution)
+            else:
+                mask = guarded_rows(test, self.remainder, chunk, execution)
             if chunk.length == 1:
                 if mask[0]:
                     yield chunk

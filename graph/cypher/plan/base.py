@@ -19,6 +19,7 @@ class Timing(Enum):
     WRITTEN = "written"  # raise the error at once
     EARLY = "early"  # keep the row, and let a later RECHECK step raise the error
     RECHECK = "recheck"  # test again, but only if an EARLY step has suppressed an error
+    CAUGHT = "caught"  # drop the row, and record the error for the enclosing path search
 
 
 @dataclass(frozen=True, slots=True)

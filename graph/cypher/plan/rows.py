@@ -9,7 +9,7 @@ from rayft.graph.cypher.syntax import Expression
 
 
 @dataclass(frozen=True, slots=True)
-class Filter(Step):
+class Filter(FallibleStep):
     predicate: Expression
     timing: Timing = Timing.WRITTEN
 

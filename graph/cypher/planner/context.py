@@ -242,6 +242,9 @@ class PlannerContext:
             if isinstance(node, PATTERNS):
                 plan, column = self._computed(plan, node, scope)
                 return column
+            if isinstance(node, s.Fallback) and node.is_predicate and has_pattern(node):
+                plan, column = self._caught(plan, node, scope)
+                return column
             if isinstance(node, s.ListComprehension) and has_pattern(node):
                 plan, column = self._unwound(plan, node, scope)
                 return column
@@ -256,6 +259,18 @@ class PlannerContext:
 
         lifted = rewrite(tree, visit)
         return plan, lifted
+
+    def _caught(self, plan: p.Plan, node: s.Fallback, scope: Scope) -> tuple[p.Plan, s.Expression]:
+        """Add a column for a predicate with a fallback, which also covers its subqueries."""
+        with self.for_each_row(plan):
+            inner, test = self.lift(p.Argument(), node.value, scope)
+        # The step drops failed rows. If they are to pass, it selects the rejected rows instead.
+        if is_inverted := node.otherwise == s.Literal(True):
+            test = s.Unary("NOT", s.FunctionCall("coalesce", (test, s.Literal(False))))
+        row = self.fresh("row")
+        step = p.SemiApply(p.Argument(), p.Filter(inner, test), row, timing=p.Timing.CAUGHT)
+        plan, column = self._column(plan, step, "exists")
+        return plan, s.Unary("NOT", column) if is_inverted else column
 
     def _computed(self, plan: p.Plan, node: _Subquery, scope: Scope) -> tuple[p.Plan, s.Expression]:
         """Add a column with the result of a subquery. An uncorrelated subquery runs only once."""

@@ -137,6 +137,19 @@ class Steps:
         network_of = partial(self.network, execution, chunk, reverse=reverse)
         return Stepper(network_of, None if self.alike else test, self.minimum, self.maximum)
 
+    def recovered(self, execution: Execution, chunk: Chunk, error: GraphError) -> Steps:
+        """Exclude the steps without a weight, after one of them has caused ``error``.
+
+        Raises ``error`` if a match for the rows of ``chunk`` could depend on such a step.
+        """
+        if self.weight is None or self.recovery is None or not is_value_error(error):
+            raise error
+        try:
+            self.recovery.remainder.check_steps(execution, chunk, error)
+        except GraphError as found:
+            raise (error if is_value_error(found) else found) from None
+        return replace(self, test=self.recovery.rejecting(), recovery=None)
+
     def bounded(self, execution: Execution) -> Steps:
         """Lower ``maximum`` to the length limit of a later filter (``longest``), if possible."""
         if self.longest is None or not self.longest[0].constant:

@@ -97,6 +97,8 @@ _STARTS_MAX = 4
 _ALIKE = 10.0
 # With more candidate starts than this, large scans with selective predicates are not considered.
 _COMPARED_MAX = 32
+# Predicates count as selective if at most this share of a scan passes them.
+_SELECTIVE_SHARE = 0.25
 
 # A lookup with at most this estimated number of rows is treated like one by a unique key.
 _SINGLE_ROWS = 1.5
@@ -299,15 +301,47 @@ class PatternSolver:
                 found = s.IsNull(s.Variable(name), True)
                 self.graph.predicates.append(Predicate(found, frozenset((name,))))
 
-    def _filter_bound(self) -> None:
-        ready = [each.expression for each in self.graph.predicates if each.variables <= self.bound]
+    def _filter_bound(self, *current: Edge) -> None:
+        """Test the predicates whose variables are bound. ``current`` is about to be expanded."""
+        ready = [each for each in self.graph.predicates if each.variables <= self.bound]
         if not ready:
             return
-        self.graph.discard(ready)
+        self.graph.discard([each.expression for each in ready])
         # Cheap tests first: those with a pattern inside run a plan of their own.
-        ready.sort(key=has_pattern)
-        for predicate in ready:
-            self._filter(predicate, is_last=predicate is ready[-1] and self._is_complete())
+        ready.sort(key=lambda each: has_pattern(each.expression))
+        for count, each in enumerate(ready, 1):
+            test, waiting = each.expression, ready[count:]
+            if self._precedes_long_pattern() and self.rechecks.may_guard(test):
+                self._guarded_filter(test, waiting, *current)
+            elif len(self.graph.nodes) > 1 and self.rechecks.needs_guard(test):
+                # Another join order might have tested the predicates on other variables first.
+                others = [other for other in waiting if other.variables != each.variables]
+                self._guarded_filter(test, others, *current)
+            else:
+                self._filter(test, is_last=not waiting and self._is_complete())
+
+    def _precedes_long_pattern(self) -> bool:
+        """Whether no edge is solved yet, and a repetition and further edges will follow.
+
+        A recheck would carry the first node through all of them, so that no rule could merge rows.
+        """
+        edges = self.graph.edges
+        is_long = not self.solved and len(edges) > 1 and any(edge.many for edge in edges)
+        return is_long and not self.depth
+
+    def _guarded_filter(self, test: s.Expression, waiting: list[Predicate], *edges: Edge) -> None:
+        """Add a filter that raises errors only for rows that pass ``waiting`` and then match."""
+        step = p.Filter(*self.context.lift(self.plan, test, self.scope), rows=self._passing(test))
+        if waiting or not self._is_complete():
+            state = self._unmatched(*edges)
+            state.graph.predicates = [*waiting, *state.graph.predicates]
+            step = self.rechecks.guarded_filter(step, state)
+        self.plan = step
+
+    def _passing(self, test: s.Expression) -> float:
+        """Estimate the rows of the plan so far that pass a predicate."""
+        is_counted = self.start is not None and self.start.accounts_for(test)
+        return self.plan.rows * (1.0 if is_counted else self.estimates.share(test, self.reached))
 
     def _is_complete(self) -> bool:
         """Whether all of the pattern is bound, and no predicate waits."""
@@ -316,8 +350,7 @@ class PatternSolver:
         return is_bound and self.clauses > 0
 
     def _filter(self, test: s.Expression, *, is_last: bool = False) -> None:
-        is_counted = self.start is not None and self.start.accounts_for(test)
-        rows = self.plan.rows * (1.0 if is_counted else self.estimates.share(test, self.reached))
+        rows = self._passing(test)
         # Only a filter that stays last may raise errors at once. Rules may move a filter without a
         # subquery below the expansions, so such a filter must defer its errors.
         stays_last = is_last and (not self.solved or has_pattern(test))
@@ -521,7 +554,7 @@ class PatternSolver:
         if edge.many:
             move_into_steps(self.graph, edge, (*self.graph.edges, *self.solved), self.bound)
             prune_while_growing(self.graph, edge, self.bound)
-            self._filter_bound()
+            self._filter_bound(edge)
             is_back |= into and estimates.narrows_back(edge)
         share = estimates.closing(edge) if into else estimates.fan_out(edge, source, self.reached)
         self.reached = self.reached if into else estimates.reached_over(edge, source, self.reached)
@@ -581,10 +614,17 @@ class PatternSolver:
         tested = [w for w in ranked[len(few) :] if {*map(type, self._own_tests(w))} - {s.HasLabels}]
         if tested and self.graph.edges and len(starts) <= _COMPARED_MAX:
             narrowest = min(tested, key=self._kept)
-            is_narrow = self._kept(narrowest) * _ALIKE < narrowest.rows
-            if is_narrow and narrowest.rows * _CLEARLY < self._cost_from(best[0]):
+            if self._repays_scan(narrowest, best[0]):
                 few.append(narrowest)
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
+
+    def _repays_scan(self, large: AccessPath, smallest: AccessPath) -> bool:
+        """Whether the predicates of a large start are selective enough to consider that start."""
+        if (kept := self._kept(large)) > large.rows * _SELECTIVE_SHARE:
+            return False
+        # With moderate selectivity, the whole plan must be clearly cheaper, and not just its scan.
+        cost = large.rows if kept * _ALIKE < large.rows else self._cost_from(large)
+        return cost * _CLEARLY < self._cost_from(smallest)
 
     def _rows_of(self, start: AccessPath) -> float:
         """Estimate a start's rows per input row, assuming a hash join if there are join keys."""

@@ -14,7 +14,8 @@ lookup or join uses it to drop a failed row that cannot match anyway. Some steps
 failed row, and rely on the remainder alone: a path search, a scan by dynamic labels, and a lookup
 by ``row.key``.
 
-Assertions and random predicates are evaluated once, and raise their errors where they stand.
+Assertions and random predicates also rely on the remainder, because a recheck would evaluate them
+twice. An assertion is never excused by a later clause.
 """
 
 from __future__ import annotations
@@ -28,12 +29,10 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random
 from rayft.graph.cypher.algebra.failures import can_fail, predicate_can_fail
 from rayft.graph.cypher.algebra.types import (
-    ENTITIES,
     is_constant,
     pattern_types,
 )
 from rayft.graph.cypher.plan.walk import stacked, steps_of
-from rayft.graph.cypher.planner.access_paths.conditions import readings
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.context import Patterns, PlannerContext, Scope
@@ -43,6 +42,8 @@ from rayft.graph.cypher.planner.matching.remainders import (
     PatternRemainder,
     StepConditions,
     Unmatched,
+    compared_value,
+    evaluating,
     is_repeatable,
     on_error,
     step_conditions,
@@ -64,12 +65,15 @@ class Rechecks:
         self._outer = outer
         self._types = {**context.types_of(outer)}
         self._written: list[s.Expression] = []
+        self._clause_start = 0  # the place in ``_written`` of the last clause's first predicate
         self._copies: list[s.Expression] = []
         # Maps the ``id()`` of each predicate with deferred errors to the step that tests it again.
         self._pending: dict[int, p.Filter | p.SemiApply] = {}
 
     def add_patterns(self, patterns: Patterns) -> None:
+        """Begin a clause."""
         self._types |= pattern_types(patterns)
+        self._clause_start = len(self._written)
 
     def add_variable(self, name: str, kind: str) -> None:
         """Declare a variable that the planner has made for an unnamed part of a pattern."""
@@ -92,6 +96,22 @@ class Rechecks:
             step = p.Filter(plan, test)
             self._add_recheck(test, self._failing_part(test))
         return replace(step, input=plan, timing=p.Timing.EARLY, rows=rows)
+
+    def needs_guard(self, test: s.Expression) -> bool:
+        """Whether a predicate has no recheck, and the join order decides which rows it sees."""
+        if type(test) is s.HasLabels or is_repeatable(test):
+            return False
+        if self._is_copy(test) or free_variables(test) <= self._outer.keys():
+            return False
+        return not asserts(test) or test not in self._written[: self._clause_start]
+
+    def may_guard(self, test: s.Expression) -> bool:
+        """Whether a predicate would get a recheck, which ``guarded_filter`` can replace."""
+        return self._is_deferred([test]) and not has_pattern(test) and not self._is_copy(test)
+
+    def guarded_filter(self, step: p.Filter, state: Unmatched) -> p.Filter:
+        """Make a filter raise errors only for rows that match the rest of the pattern."""
+        return replace(step, remainder=self._remainder(state))
 
     def is_last(self, test: s.Expression) -> bool:
         """Whether the pattern's final predicate may raise errors at once, without a recheck."""
@@ -168,7 +188,7 @@ class Rechecks:
         state = state.without(
             test
             for test in state.graph.about(variable)
-            if named_by(test, s.Variable(variable)) or self._compared_value(test) in fallible
+            if named_by(test, s.Variable(variable)) or compared_value(test, self._types) in fallible
         )
         # ``@names`` accepts any values, so only its arguments can fail.
         if isinstance(names, s.FunctionCall) and names.name == "@names":
@@ -194,7 +214,7 @@ class Rechecks:
         return plan
 
     def _field_guard(self, tests: list[s.Expression], state: Unmatched) -> PatternRemainder | None:
-        fields = [self._compared_value(test) for test in tests if self._reads_field(test)]
+        fields = [compared_value(test, self._types) for test in tests if self._reads_field(test)]
         return self.guard(filter(None, fields), state.without(tests)) if fields else None
 
     def _remainder(
@@ -240,7 +260,7 @@ class Rechecks:
         return [test for test in tests if self._is_copy(test) or not self._reads_field(test)]
 
     def _reads_field(self, test: s.Expression) -> bool:
-        match self._compared_value(test):
+        match compared_value(test, self._types):
             case s.Property(s.Variable(name)):
                 return name in self._outer
         return False
@@ -250,18 +270,10 @@ class Rechecks:
 
         ``n.day > date($day)`` fails for all rows or for none, so its recheck needs no column.
         """
-        value = self._compared_value(test)
+        value = compared_value(test, self._types)
         if value is None or not is_constant(value) or self._context.has_deleted:
             return test
-        return s.IsNull(s.ListLiteral((value,)), negated=True)
-
-    def _compared_value(self, test: s.Expression) -> s.Expression | None:
-        """The other operand, if a predicate compares a property of a node or relationship."""
-        for subject, _, value in readings(test):
-            match subject:
-                case s.Property(s.Variable(name)) if self._types.get(name) in ENTITIES:
-                    return value
-        return None
+        return evaluating(value)
 
     def _semi_join(self, test: s.Expression, scope: Scope) -> p.SemiApply:
         """Plan a predicate and its subqueries as one step, which can catch all their errors."""

@@ -7,12 +7,12 @@ wrongly suppressed.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.algebra.columns import bound_by, columns_of, read_for
 from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, call
 from rayft.graph.cypher.binder.substitution import replaced
 from rayft.graph.cypher.planner.context import Scope, Statistics
@@ -21,10 +21,12 @@ from rayft.graph.cypher.planner.matching.patterns import PatternSolver
 from rayft.graph.cypher.planner.matching.remainders import (
     PatternRemainder,
     StepConditions,
+    is_number,
     is_repeatable,
     on_error,
 )
 from rayft.graph.cypher.syntax.variables import (
+    Names,
     all_of,
     free_variables,
     has_pattern,
@@ -91,32 +93,58 @@ class RemainderPlanner:
     def checked_paths(self) -> p.Plan:
         """Gives the path length of each match, and raises the error if one has a failed step."""
         assert self._steps is not None
-        steps, fresh = self._steps, self._context.fresh
-        edge, at = steps.applied(failure_passes=True), s.Variable(fresh("i"))
-        path = s.Variable(edge.path or fresh("p"))
-        edge.path = path.name if edge.searched else None
+        steps, edge = self._steps, self._steps.applied(failure_passes=True)
+        if edge.weight is not None:
+            # A step without a weight matters only if the path takes it when it costs nothing.
+            has_weight = on_error(is_number(edge.weight), passes=False)
+            edge.weight = s.Case(None, ((has_weight, edge.weight),), s.Literal(0))
+        if edge.searched:
+            edge.path = edge.path or self._context.fresh("p")
         graph = self._graph([edge])
-        if edge.group is not None:
-            length = call("size", s.Variable(edge.lists[0]))
-            columns = {name: s.Index(s.Variable(name), at) for name in edge.lists}
-        else:
-            if not edge.searched:
-                graph.paths.append(
-                    p.BuildPath(p.Argument(), path.name, edge.ends, (edge.variable,))
-                )
-            length = call("length", path)
-            columns = {
-                p.EDGE: s.Index(call("relationships", path), at),
-                p.FROM: s.Index(call("nodes", path), at),
-                p.STEP: s.Index(call("nodes", path), s.Binary("+", at, s.Literal(1))),
-            }
         test = s.Binary("OR", _is_accepted(steps), joined_by("AND", steps.fallible))
-        test = replaced(test, {s.Variable(name): value for name, value in columns.items()})
-        places = call("range", s.Literal(0), s.Binary("-", length, s.Literal(1)))
-        each = s.Quantifier("all", at.name, places, test)
+        lists = self._step_lists(edge, graph, free_variables(test))
+        length = call("size", next(iter(lists.values())))
+        each = self._for_each_step(test, lists, length)
         plan = self._solved(graph, self._input, self._scope)
+        plan, each = self._context.lift(plan, each, dict.fromkeys(columns_of(plan)) | self._scope)
         # Use a projection for the test, because a rule might move a filter below other filters.
         return _result(plan, s.Case(None, ((each, length),), s.Literal(0)))
+
+    def _step_lists(self, edge: Edge, graph: PatternGraph, read: Names) -> dict[str, s.Expression]:
+        """Map at least one variable of a step, and all that are ``read``, to their lists of values.
+
+        If the lists need the edge's path, it is added to ``graph``.
+        """
+        if edge.group is not None:
+            names = [name for name in edge.lists if name in read] or edge.lists[:1]
+            return {name: s.Variable(name) for name in names}
+        lists: dict[str, s.Expression] = {p.EDGE: s.Variable(edge.variable)}
+        if read & {p.FROM, p.STEP}:
+            path = edge.path or self._context.fresh("p")
+            if not edge.searched:
+                graph.paths.append(p.BuildPath(p.Argument(), path, edge.ends, (edge.variable,)))
+            nodes = call("nodes", s.Variable(path))
+            lists |= {p.FROM: nodes, p.STEP: call("tail", nodes)}
+        return lists
+
+    def _for_each_step(
+        self, test: s.Expression, lists: dict[str, s.Expression], length: s.Expression
+    ) -> s.Expression:
+        """The predicate that ``test`` holds at each of the first ``length`` places of ``lists``."""
+        names = {name: self._context.fresh("x") for name in lists}
+        test = rename_variables(test, names)
+        if len(lists) == 1:
+            [(name, values)] = lists.items()
+            return s.Quantifier("all", names[name], values, test)
+        at = s.Variable(self._context.fresh("i"))
+        items = {names[name]: s.Index(values, at) for name, values in lists.items()}
+        if has_pattern(test):  # a pattern needs variables, which lists of one element can bind
+            for name, item in items.items():
+                test = s.Quantifier("all", name, s.ListLiteral((item,)), test)
+        else:
+            test = replaced(test, {s.Variable(name): item for name, item in items.items()})
+        places = call("range", s.Literal(0), s.Binary("-", length, s.Literal(1)))
+        return s.Quantifier("all", at.name, places, test)
 
     def _part(self, edge: Edge, ends: tuple[str, str], least: int, most: int | None) -> Edge:
         """A plain repetition of an edge's step, with variables of its own."""
@@ -127,7 +155,7 @@ class RemainderPlanner:
         part.lists = tuple(names.values())
         return part
 
-    def _graph(self, added: Iterable[Edge] = ()) -> PatternGraph:
+    def _graph(self, added: Sequence[Edge] = ()) -> PatternGraph:
         """The remainder with some more edges, without the parts that need a missing column."""
         old, _, bound, names, _ = self._unmatched
         edges = [*added, *map(replace, old.edges)]
@@ -136,7 +164,7 @@ class RemainderPlanner:
         labels = {name: {*(() if name in bound else old.labels.get(name, ()))} for name in nodes}
         graph, known = PatternGraph(nodes, labels), {*self._scope, *nodes}
         for edge in sorted(edges, key=lambda edge: not edge.needs & names <= known):
-            if edge.needs & names <= known and is_repeatable(tuple(filter(None, [edge.test]))):
+            if edge.needs & names <= known and (edge in added or _is_deterministic(edge)):
                 graph.edges.append(edge)
                 known |= _variables_of(edge)
         graph.paths = [step for step in old.paths if read_for(step, bound_by(step)) <= known]
@@ -171,6 +199,10 @@ def _result(plan: p.Plan, value: s.Expression) -> p.Plan:
 def _is_accepted(steps: StepConditions) -> s.Expression:
     """The predicate that a step passes all fallible conditions without an error."""
     return joined_by("AND", [on_error(test, passes=False) for test in steps.fallible])
+
+
+def _is_deterministic(edge: Edge) -> bool:
+    return edge.test is None or is_repeatable(edge.test)
 
 
 def _variables_of(edge: Edge) -> set[str]:

@@ -19,23 +19,36 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random_condition
 from rayft.graph.cypher.algebra.failures import predicate_can_fail
-from rayft.graph.cypher.algebra.types import NODE, RELATIONSHIP, Types, pattern_types
+from rayft.graph.cypher.algebra.types import (
+    ENTITIES,
+    NODE,
+    RELATIONSHIP,
+    Types,
+    call,
+    is_constant,
+    pattern_types,
+)
+from rayft.graph.cypher.planner.access_paths.conditions import readings
 from rayft.graph.cypher.planner.context import PlannerContext, Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, own_tests
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import Names, all_of, free_variables, has_pattern
+from rayft.graph.cypher.syntax.variables import Names, all_of, free_variables
 
 __all__ = [
     "STEP_TYPES",
     "PatternRemainder",
     "StepConditions",
     "Unmatched",
+    "compared_value",
+    "evaluating",
+    "is_number",
     "is_repeatable",
     "on_error",
     "step_conditions",
 ]
 
 STEP_TYPES = {p.EDGE: RELATIONSHIP, p.FROM: NODE, p.STEP: NODE}
+_NO_WEIGHT = s.Literal("the weight of a step in a path must be a number.")
 
 
 def on_error(test: s.Expression, *, passes: bool) -> s.Expression:
@@ -48,6 +61,24 @@ def is_repeatable(test: s.Expression | tuple[s.Expression, ...]) -> bool:
     return not asserts(test) and not is_random_condition(test)
 
 
+def evaluating(value: s.Expression) -> s.Expression:
+    """A predicate that is true unless the evaluation of ``value`` raises an error."""
+    return s.IsNull(s.ListLiteral((value,)), negated=True)
+
+
+def is_number(value: s.Expression) -> s.Expression:
+    return s.IsNull(s.Binary(">=", value, s.Literal(0)), negated=True)
+
+
+def compared_value(test: s.Expression, types: Types) -> s.Expression | None:
+    """The other operand, if a predicate compares a property of a node or relationship."""
+    for subject, _, value in readings(test):
+        match subject:
+            case s.Property(s.Variable(name)) if types.get(name) in ENTITIES:
+                return value
+    return None
+
+
 class StepConditions(NamedTuple):
     """The conditions on each step of a path. ``edge`` is the path without any of them."""
 
@@ -55,10 +86,10 @@ class StepConditions(NamedTuple):
     fallible: list[s.Expression]
     others: list[s.Expression]
 
-    def applied(self, *more: s.Expression, failure_passes: bool) -> Edge:
+    def applied(self, *first: s.Expression, failure_passes: bool) -> Edge:
         """Return the edge with all conditions. An error in one counts as ``failure_passes``."""
         caught = [on_error(test, passes=failure_passes) for test in self.fallible]
-        test = all_of([*caught, *self.others, *more])
+        test = all_of([*first, *caught, *self.others])
         if self.edge.group is None:
             return replace(self.edge, test=test)
         return replace(self.edge, group=replace(self.edge.group, where=test))
@@ -71,19 +102,34 @@ def step_conditions(edge: Edge, types: Types) -> StepConditions | None:
         own = [test for part in parts for test in own_tests(part, str(part.variable))]
         tests = [each for test in (*own, group.where) for each in conjuncts(test)]
         types = {**types, **pattern_types((group,))}
-    elif edge.test is not None:
+    elif edge.test is not None or edge.weight is not None:
         tests, types = [*conjuncts(edge.test)], {**types, **STEP_TYPES}
     else:
         return None
-    # In a quantified path, a comparison with a constant is not wrapped, so that it can use an
-    # index.
-    fallible = [t for t in tests if predicate_can_fail(t, types, by_row=group is not None)]
-    fallible = [test for test in fallible if not has_pattern(test)]
-    reads_path = free_variables(tuple(fallible)) & {p.WALKED, p.WEIGHT}
-    if not fallible or reads_path or not is_repeatable(tuple(tests)):
+    if edge.weight is not None:
+        tests.append(call("assert", is_number(edge.weight), _NO_WEIGHT))
+    fallible, others = [], []
+    for test in tests:
+        if not predicate_can_fail(test, types):
+            others.append(test)
+        elif group is not None and (constant := _compared_constant(test, types)):
+            # The constant fails for all steps or for none. The comparison can still use an index.
+            fallible.append(evaluating(constant))
+            others.append(s.Unary("TRY", test))
+        else:
+            fallible.append(test)
+    if not fallible or free_variables(tuple(fallible)) & {p.WALKED, p.WEIGHT}:
         return None
     bare = replace(edge, test=None, group=group and _without_conditions(group))
-    return StepConditions(bare, fallible, [test for test in tests if test not in fallible])
+    return StepConditions(bare, fallible, others)
+
+
+def _compared_constant(test: s.Expression, types: Types) -> s.Expression | None:
+    """The constant of a comparison such as ``n.day = date($text)``, if nothing else can fail."""
+    if not isinstance(test, s.Binary) or predicate_can_fail(test, types, by_row=True):
+        return None
+    value = compared_value(test, types)
+    return value if value is not None and is_constant(value) else None
 
 
 def _without_conditions(group: s.PathPattern) -> s.PathPattern:

@@ -10,7 +10,8 @@ from engine_support import Graph
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators import remainders
 from rayft.graph.engine import Engine
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.differential.divided import ShuffledWorkers
 
 ERRORS = (CypherArgumentError, CypherTypeError)
@@ -60,6 +61,11 @@ def assert_only_a_match_fails(graph, text):
         "(a:A) (()-[r]->(y WHERE y.ok)-->() WHERE 1 / r.k = 1)+ (c {good: $good})",
         "p = (a:A)-[*]->(:B)-[*]->(c {good: $good}) WHERE all(x IN relationships(p) WHERE x.ok)",
         "p = (a:A)-[r*]->(c) WHERE all(x IN r WHERE x.ok) AND last(nodes(p)).good = $good",
+        "(a:A)-[r WHERE 1 / r.k + rand() > 0]->+(c {good: $good})",
+        "(a:A)-[r*1..2]->(c {good: $good}) WHERE all(x IN r WHERE assert(x.k = 1))",
+        "(a:A) (()-[r]->(y) WHERE EXISTS { (y)--() WHERE 1 / r.k = 1 })+ (c {good: $good})",
+        "(a:A) (()-[r]->(y) WHERE COUNT { (y)--() } / r.k > 0)+ (c {good: $good})",
+        "(a:A)-[*1..2]->()-->(c {good: $good}) WHERE 1 / a.k = 1",
         "ANY SHORTEST (a:A)-[r WHERE r.ok]->+(c {good: $good})",
         "SHORTEST 2 (a:A WHERE 1 / a.k = 1)-->+(:B)-->(c WHERE c.good = $good AND c.ok)",
         "SHORTEST 1 (a:A)-->+(c {good: $good})-->*(:C) WHERE 1 / a.k = 1",
@@ -85,6 +91,39 @@ def test_a_failed_step_matters_only_on_a_match(graph, match, result):
 def test_a_failed_key_matters_only_on_a_match(graph, match):
     rows = "MATCH (a:A) WITH a, CASE a.k WHEN 0 THEN 7 ELSE {id: a.id} END AS row SKIP 0"
     assert_only_a_match_fails(graph, f"{rows} MATCH {match} RETURN count(*)")
+
+
+@pytest.mark.parametrize("test", ["assert(a.k = 1)", "1 / a.k + rand() > 0"])
+def test_a_predicate_without_a_recheck_fails_only_on_a_match(graph, test):
+    text = f"MATCH (a:A)-->()-->(c) WHERE c.good = $good AND {test} RETURN count(*)"
+    assert_only_a_match_fails(graph, text)
+
+
+def test_a_user_defined_function_fails_only_on_a_match(graph):
+    def positive(_, arguments):
+        if not arguments[0]:
+            raise GraphError("zero", code="Neo.ClientError.Procedure.ProcedureCallFailed")
+        return True
+
+    function = user_function(describe_function("positive", ["x"], 0, ""), 1, 1, positive)
+    graph.engine = Engine(functions={"positive": function})
+    text = "MATCH (a:A)-->()-->(c) WHERE c.good = $good AND positive(a.k) RETURN count(*)"
+    assert graph.value(text, good=True) == SIZE - 1
+    with pytest.raises(GraphError, match="zero"):
+        graph.run(text, good=False)
+
+
+def test_a_later_clause_does_not_excuse_an_assertion(graph):
+    with pytest.raises(CypherArgumentError):
+        graph.run("MATCH (a:A) WHERE assert(a.k = 1) MATCH (a)-->()-->(c) WHERE c.good RETURN c")
+
+
+def test_a_failed_constant_in_a_group_matters_only_on_a_match(graph):
+    text = "MATCH (:A {id: 0}) (()-->(:B {id: 0 / $n})-->())+ (c {good: $good}) RETURN count(*)"
+    assert graph.value(text, n=0, good=True) == 0
+    assert graph.value(text, n=1, good=False) == 1
+    with pytest.raises(CypherArgumentError):
+        graph.run(text, n=0, good=False)
 
 
 def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
