@@ -185,6 +185,12 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
                 " WHERE all(i IN range(0, size(s) - 2) WHERE s[1 + i].at > s[i].at)",
                 "(:P {id: 3})-[s:K*5]->()"
                 " WHERE NOT any(i IN range(0, size(s) - 2) WHERE s[i].at >= s[i + 1].at)",
+                "(:P {id: 3})-[s:K*5]->()"
+                " WHERE all(i IN range(0, 3, 1) WHERE s[i].at < s[i + 1].at)",
+                "(:P {id: 3})-[s:K*5]->()"
+                " WHERE any(i IN range(0, size(s) - 1 - 1) WHERE s[i].at >= s[i + 1].at) = false",
+                "(:P {id: 3})-[s:K*5]->()"
+                " WHERE size([i IN range(0, size(s) - 2) WHERE s[i].at >= s[i + 1].at]) < 1",
                 "()<-[:K*5]-(:P {id: 3}) WITH p, [r IN relationships(p) | r.at] AS t"
                 " WHERE none(i IN range(1, length(p) - 1) WHERE t[i - 1] <= t[i])",
             )
@@ -193,6 +199,20 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
 )
 def test_a_question_in_other_words(plain: str, other: str) -> None:
     _check(plain, other)
+
+
+@pytest.mark.parametrize(
+    ("plain", "other"),
+    [
+        ("count(c) AS n", "collect(c) AS l WHERE l <> [] WITH size([x IN l | x.id]) AS n"),
+        ("count(c) AS n", "collect({friend: c}) AS l WITH size(l) AS n"),
+        ("c.age AS n", "a.age AS age, collect(c.age) AS l WITH l AS ages UNWIND ages AS n"),
+        ("c.age AS n WHERE n < 9", "collect(c) AS l UNWIND [x IN l WHERE x.age < 9 | x.age] AS n"),
+    ],
+)
+def test_a_list_is_not_made_to_be_counted_or_unwound(plain: str, other: str) -> None:
+    text = "MATCH (a:P)-[:K*3]->(c) WITH a, {} RETURN max(n)"
+    _check(text.format(plain), text.format(other))
 
 
 _THREE = "(a:P)-[q:K]->(b)-[r:K]->(c)-[s:K]->(d)"
@@ -292,6 +312,11 @@ def test_a_list_that_rows_share_is_read_once(test: str) -> None:
     ("text", "plain", "other"),
     [
         ("MATCH (p:P) WHERE @ RETURN p.id", "(p)-->()<--()", "NOT isEmpty([(p)-->()<--(o) | o])"),
+        (
+            "MATCH (p:P) WHERE @ RETURN p.id",
+            "(p)-[*2]->(:P {id: 7})",
+            "7 IN [(p)-[*2]->(o:P) | o.id]",
+        ),
         ("MATCH p = (:P {id: 3})-[:K*..6]->(b) RETURN count(DISTINCT @)", "b", "last(nodes(p))"),
         ("MATCH p = (:P {id: 3})-[:K*..6]->(b) RETURN DISTINCT @.id", "b", "nodes(p)[-1]"),
         ("MATCH p = (b)-[:K*..6]->(:P {id: 3}) RETURN DISTINCT @.id", "b", "nodes(p)[0]"),

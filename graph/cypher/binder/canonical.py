@@ -7,7 +7,10 @@
     NOT any(x IN l WHERE p), none(...)           all(x IN l WHERE NOT p)
     size([(a)-->(b) | b.name])                   COUNT { (a)-->(b) }
     size(COLLECT { ... })                        COUNT { ... }
-    isEmpty(list)                                size(list) = 0
+    isEmpty(list), list = []                     size(list) = 0
+    size([x IN list | x.k])                      size(list)
+    p = true, p = false                          p, NOT p, if p is a boolean
+    size(l) - 1 - 1, range(a, b, 1)              size(l) - 2, range(a, b)
     COUNT { (a)-->(b) } > 0                      EXISTS { (a)-->(b) }
     EXISTS { MATCH (a)-->(b) RETURN b }          EXISTS { (a)-->(b) }
     WHERE any(x IN [(a)-->(b) | b] WHERE x.ok)   WHERE EXISTS { (a)-->(b) WHERE b.ok }
@@ -29,7 +32,7 @@ from rayft.graph.cypher.algebra.failures import can_fail, predicate_can_fail
 from rayft.graph.cypher.algebra.types import Types, kind_of
 from rayft.graph.cypher.binder.ordering import operand_key, predicate_key
 from rayft.graph.cypher.binder.substitution import inlined
-from rayft.graph.cypher.syntax.kinds import BOOLEAN, NUMBERS, is_list
+from rayft.graph.cypher.syntax.kinds import BOOLEAN, NUMBERS, SIZE, is_list
 from rayft.graph.cypher.syntax.trees import aggregates, conjuncts, junction_operands
 from rayft.graph.cypher.syntax.variables import derived_name, has_pattern, joined_by
 from rayft.graph.values.semantics import MIRRORED_OPERATORS
@@ -42,6 +45,7 @@ _EXISTENCE = {
     **dict.fromkeys(((">", 0), (">=", 1), ("<>", 0)), True),
     **dict.fromkeys((("=", 0), ("<", 1), ("<=", 0)), False),
 }
+_SIGNS = {"+": 1, "-": -1}
 _GIVEN = (s.Literal, s.Parameter)
 # Derives the name of a path's element from that of the path. The planner uses lower numbers.
 _ELEMENT_NUMBER = 1_000
@@ -60,7 +64,10 @@ class Canonicalizer:
         """The canonical form of a node whose children are canonical."""
         match node:
             case s.Binary():
-                return _as_existence(self._ordered(node))
+                node = self._ordered(node)
+                return self._simplified(node) or _as_existence(node)
+            case s.FunctionCall("range", (low, high, s.Literal(1) as step)) if self._is_size(step):
+                return replace(node, arguments=(low, high))
             case s.Unary("NOT", operand):
                 return self.negation(operand)
             case s.Quantifier("none", name, source, test):
@@ -140,6 +147,30 @@ class Canonicalizer:
             return node
         return node if is_random(left) and is_random(right) else s.Binary(mirrored, right, left)
 
+    def _is_size(self, value: s.Expression) -> bool:
+        return kind_of(value, self.types) == SIZE
+
+    def _simplified(self, node: s.Binary) -> s.Expression | None:
+        """Simplify an operation with a constant operand. Return None if no law applies."""
+        match node.left, node.operator, node.right:
+            case left, "=" | "<>", s.Literal(bool(truth)) if kind_of(left, self.types) == BOOLEAN:
+                return left if truth == (node.operator == "=") else self.negation(left)
+            case (listed, "=" | "<>", s.ListLiteral(())) | (s.ListLiteral(()), "=" | "<>", listed):
+                if is_list(kind_of(listed, self.types)):
+                    size = self.of(s.FunctionCall("size", (listed,)))
+                    return self.of(s.Binary(node.operator, size, s.Literal(0)))
+            case s.FunctionCall("size", (s.ListComprehension(),)), operator, s.Literal(bound):
+                if type(bound) is int and (operator, bound) in _EXISTENCE:
+                    operator = "<>" if _EXISTENCE[operator, bound] else "="
+                    return s.Binary(operator, node.left, s.Literal(0))
+            case s.Binary("+" | "-" as sign, base, s.Literal(int(one))), "+" | "-", s.Literal(
+                int(two)
+            ):
+                if self._is_size(node):  # no sum of sizes can overflow
+                    offset = _SIGNS[sign] * one + _SIGNS[node.operator] * two
+                    return s.Binary("-" if offset < 0 else "+", base, s.Literal(abs(offset)))
+        return None
+
     def _counted(self, listed: s.Expression) -> s.Expression | None:
         """Rewrite the size of a list of matches as a count. Return None if that is not valid."""
         match listed:
@@ -147,6 +178,8 @@ class Canonicalizer:
                 return self.of(s.CountSubquery(query))
             case s.PatternComprehension(pattern, where, value) if self._is_total(value):
                 return s.PatternCount((pattern,), where)
+            case s.ListComprehension(_, source, None) if self._is_total(listed):
+                return self.of(s.FunctionCall("size", (source,)))
         return None
 
     def _as_pattern(self, node: s.CountSubquery | s.ExistsSubquery) -> s.Expression | None:
@@ -170,6 +203,11 @@ class Canonicalizer:
                 if is_plain and (own := inlined(passes, {name: value})):
                     both = self.junction("AND", [*conjuncts(where), own])
                     return s.PatternPredicate((pattern,), both, "subquery")
+            case s.Binary("IN", s.Literal() | s.Parameter(), s.PatternComprehension() as listed):
+                if self._is_total(listed) and not has_pattern(listed.projection):
+                    equal = self.of(s.Binary("=", listed.projection, test.left))
+                    both = self.junction("AND", [*conjuncts(listed.predicate), equal])
+                    return s.PatternPredicate((listed.pattern,), both, "subquery")
             case s.Binary("=", s.FunctionCall("size", (s.ListComprehension() as kept,)), zero):
                 is_plain = zero == s.Literal(0) and self._is_total(kept) and not has_pattern(kept)
                 if is_plain and (each := kept.predicate):
