@@ -55,7 +55,8 @@ def remainder_check(compiler: Compiler, step: p.FallibleStep) -> RemainderCheck 
             operators[key] = own.compile(plan, columns)[0]
         return operators[key], Chunk(given, rows.length)
 
-    return RemainderCheck(prepare)
+    reads_path = remainder.steps is not None and remainder.steps.reads_path
+    return RemainderCheck(prepare, can_check_paths=not reads_path)
 
 
 def rejecting_test(step: p.FallibleStep) -> Expression | None:

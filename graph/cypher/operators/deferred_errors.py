@@ -204,7 +204,8 @@ class KeyGuardOperator(Operator):
             for key in self.keys:
                 key.evaluate(rows, context)
             if self.labels is not None:
-                rows_by_names(boxed(self.labels.evaluate(rows, context)))
+                some = rows.slice(0, min(rows.length, 1)) if self.labels.constant else rows
+                rows_by_names(boxed(self.labels.evaluate(some, context)))
             budget.returned(budget.lent_bytes - lent, budget.holdings)
             return True
 

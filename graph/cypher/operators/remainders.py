@@ -63,11 +63,15 @@ class _WorkLimit(Profile):
 class RemainderCheck:
     """Runs the plans of one step's remainder, which ``prepare`` makes for some input rows."""
 
-    __slots__ = ("_prepare",)
+    __slots__ = ("_can_check_paths", "_prepare")
 
     def __init__(
-        self, prepare: Callable[[RemainderQuery, Execution, Chunk], tuple[Operator, Chunk]]
+        self,
+        prepare: Callable[[RemainderQuery, Execution, Chunk], tuple[Operator, Chunk]],
+        *,
+        can_check_paths: bool,
     ) -> None:
+        self._can_check_paths = can_check_paths
         self._prepare = prepare
 
     def matching(self, execution: Execution, chunk: Chunk) -> BoolArray:
@@ -89,13 +93,13 @@ class RemainderCheck:
         if cache.get(self) is chunk:
             return
         # Few paths are listed fastest. If a chunk had too many, the later ones skip this trial.
-        has_few = cache.get((self, paths), True)
+        has_few = cache.get((self, paths), self._can_check_paths)
         has_few = has_few and self._run(paths, execution, chunk, _TRIAL_WORK_MAX) is not None
         cache[self, paths] = has_few
         is_harmless = (
             has_few
             or self._attempt(RemainderQuery.FAILING_WALKS, execution, chunk) == []
-            or self._run(paths, execution, chunk, _WORK_MAX) is not None
+            or (self._can_check_paths and self._run(paths, execution, chunk, _WORK_MAX) is not None)
         )
         if not is_harmless:
             raise error

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from itertools import compress
+from itertools import chain, compress, islice
 from operator import ne
 
 import numpy as np
@@ -29,6 +29,7 @@ from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.operators.paths.walks import FoundPaths, id_lists, path_pages
 from rayft.graph.cypher.plan import FROM, HIDDEN, STEP
 from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.errors import GraphError
 from rayft.graph.traversal.between import PairSearch
 from rayft.graph.traversal.breadth import growing_trees
 from rayft.graph.traversal.distances import Distances
@@ -124,6 +125,9 @@ class ShortestPathOperator(Operator):
         )
         changes = [sum(map(ne, ends[1:], ends)) for ends in (sources, targets)]
 
+        def search_for(row: int, steps: Steps) -> _RowSearch:
+            return _RowSearch(self, steps, execution, chunk, row, changes)
+
         def alone(rows: list[int]) -> Iterator[Chunk]:
             parts: list[_Piece] = []
             count, search = 0, None
@@ -131,9 +135,15 @@ class ShortestPathOperator(Operator):
             for row in rows:
                 execution.budget.check()
                 if search is None or not self.steps.alike:
-                    search = _RowSearch(self, execution, chunk, row, changes)
+                    search = search_for(row, self.steps)
                 wanted = path_count(self.count, chunk, row, execution) if self.count else None
-                for paths in search.paths(sources[row], targets[row], wanted):
+                found = search.paths(sources[row], targets[row], wanted)
+                try:  # until it has given a path, the search can start again
+                    found = chain([*islice(found, 1)], found)
+                except GraphError as error:
+                    search = search_for(row, self.steps.recovered(execution, chunk, error))
+                    found = search.paths(sources[row], targets[row], wanted)
+                for paths in found:
                     parts.append((np.full(len(paths.lengths), row), paths))
                     if (count := count + len(paths.lengths)) >= rows_max:
                         yield self._columns(parts)
@@ -228,13 +238,13 @@ class _RowSearch:
     def __init__(
         self,
         operator: ShortestPathOperator,
+        steps: Steps,
         execution: Execution,
         chunk: Chunk,
         row: int,
         changes: list[int],
     ) -> None:
         """``changes`` counts how often the source, and the target, differ from row to row."""
-        steps = operator.steps
         self._unit_weight = _unit_weight(steps, execution)
         if steps.weight is None or self._unit_weight is not None:
             steps = steps if steps.weight is None else replace(steps, weight=None, heaviest=None)

@@ -15,7 +15,8 @@ failed row, and rely on the remainder alone: a path search, a scan by dynamic la
 by ``row.key``.
 
 Assertions and random predicates also rely on the remainder, because a recheck would evaluate them
-twice. An assertion is never excused by a later clause.
+twice. An assertion is never excused by a later clause. A filter before a long pattern with a
+repetition uses the remainder, too, so that its columns can be dropped early.
 """
 
 from __future__ import annotations
@@ -193,8 +194,10 @@ class Rechecks:
         # ``@names`` accepts any values, so only its arguments can fail.
         if isinstance(names, s.FunctionCall) and names.name == "@names":
             return self.guard((*names.arguments, *values), state)
-        # An invalid constant name is an error of the pattern itself.
-        return self.guard(values, state, names if free_variables(names) else None)
+        # An invalid constant name always fails, unless another start could have found no rows.
+        has_other_start = bool(state.graph.edges and state.graph.predicates)
+        is_guarded = has_other_start or bool(free_variables(names))
+        return self.guard(values, state, names if is_guarded else None)
 
     def may_raise(self, test: s.Expression) -> bool:
         """Whether a step that raises errors at once may evaluate this predicate.

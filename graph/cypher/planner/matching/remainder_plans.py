@@ -66,8 +66,11 @@ class RemainderPlanner:
         """Plan a test of whether some match walks through a step whose condition raises an error.
 
         The plan ignores the length of the walk and all predicates on it, so it lists no paths.
+        If a condition reads the path so far, every match is assumed to have such a step.
         """
         assert self._steps is not None
+        if self._steps.reads_path:
+            return self._any_match([self._steps.applied(failure_passes=True)])
         local = [t for t in self._steps.others if not free_variables(t) & {p.WALKED, p.WEIGHT}]
         steps = self._steps._replace(others=local)
         passing = steps.applied(failure_passes=True)
@@ -86,8 +89,10 @@ class RemainderPlanner:
         if is_undirected and passing.mode is not s.PathMode.WALK:
             # But the walk must not turn back over the failed relationship, as at a dead end.
             middle.clause = right.clause if is_forwards else left.clause
-        graph = self._graph([left, middle, right])
-        plan = self._solved(graph, self._input, self._scope)
+        return self._any_match([left, middle, right])
+
+    def _any_match(self, added: Sequence[Edge]) -> p.Plan:
+        plan = self._solved(self._graph(added), self._input, self._scope)
         return p.Distinct(_result(plan, s.Literal(0)), (p.REMAINDER_RESULT,))
 
     def checked_paths(self) -> p.Plan:

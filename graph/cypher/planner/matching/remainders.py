@@ -86,6 +86,11 @@ class StepConditions(NamedTuple):
     fallible: list[s.Expression]
     others: list[s.Expression]
 
+    @property
+    def reads_path(self) -> bool:
+        """Whether a fallible condition reads the path so far, and so cannot test a single step."""
+        return bool(free_variables(tuple(self.fallible)) & {p.WALKED, p.WEIGHT})
+
     def applied(self, *first: s.Expression, failure_passes: bool) -> Edge:
         """Return the edge with all conditions. An error in one counts as ``failure_passes``."""
         caught = [on_error(test, passes=failure_passes) for test in self.fallible]
@@ -118,7 +123,7 @@ def step_conditions(edge: Edge, types: Types) -> StepConditions | None:
             others.append(s.Unary("TRY", test))
         else:
             fallible.append(test)
-    if not fallible or free_variables(tuple(fallible)) & {p.WALKED, p.WEIGHT}:
+    if not fallible:
         return None
     bare = replace(edge, test=None, group=group and _without_conditions(group))
     return StepConditions(bare, fallible, others)

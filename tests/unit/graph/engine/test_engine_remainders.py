@@ -113,6 +113,21 @@ def test_a_user_defined_function_fails_only_on_a_match(graph):
         graph.run(text, good=False)
 
 
+@pytest.mark.parametrize(
+    "path",
+    [
+        "-[*1..2 (r, n, q | length(q) / r.k > 0)]->",
+        "-[*BFS (r, n, q | length(q) / r.k > 0)]->",
+        "-[:$($invalid)]->()-->",
+    ],
+)
+def test_a_step_does_not_fail_if_its_pattern_has_no_match_at_all(graph, path):
+    text = f"MATCH (a:A {{id: 0}}){path}(c) WHERE c.good = $good RETURN count(*)"
+    assert graph.value(text, invalid=5, good=True) == 0
+    with pytest.raises(ERRORS):
+        graph.run(text, invalid=5, good=False)
+
+
 def test_a_later_clause_does_not_excuse_an_assertion(graph):
     with pytest.raises(CypherArgumentError):
         graph.run("MATCH (a:A) WHERE assert(a.k = 1) MATCH (a)-->()-->(c) WHERE c.good RETURN c")
@@ -124,6 +139,22 @@ def test_a_failed_constant_in_a_group_matters_only_on_a_match(graph):
     assert graph.value(text, n=1, good=False) == 1
     with pytest.raises(CypherArgumentError):
         graph.run(text, n=0, good=False)
+
+
+@pytest.mark.parametrize("weight", ["1 / r.k", "CASE r.k WHEN 1 THEN 1 END"])
+@pytest.mark.parametrize("search", ["WSHORTEST", "ALLSHORTEST 3"])
+def test_a_failed_weight_matters_only_on_a_match(graph, search, weight):
+    text = f"MATCH (a:A)-[*{search} (r, n | {weight}) t]->(c) WHERE c.good = $good RETURN count(t)"
+    assert_only_a_match_fails(graph, text)
+
+
+def test_a_missing_weight_fails_if_its_step_could_make_a_lighter_path():
+    graph = Graph("CREATE (a:A)-[:R {w: 5}]->(b:B), (a)-[:R]->()-[:R {w: 9}]->(b)")
+    text = "MATCH (:A)-[*WSHORTEST (r, n | r.w) t]->(:B) RETURN t"
+    assert graph.value(text) == 5
+    graph.run("MATCH ()-[r {w: 9}]->() SET r.w = 1")
+    with pytest.raises(CypherTypeError, match="must be a number, but it was null"):
+        graph.run(text)
 
 
 def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
