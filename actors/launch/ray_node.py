@@ -82,6 +82,9 @@ _COMMON = {
     # Ray runs its workers at niceness 15; a database is no background job.
     "RAY_worker_niceness": "0",
     "MALLOC_ARENA_MAX": "1",  # must be set before a worker starts threads (``process_memory.py``)
+    # The threads of OpenBLAS sleep after 2 ** 16 idle cycles. By default they spin for a tenth of a
+    # second, which keeps all cores busy while a large vector index is built.
+    "OPENBLAS_THREAD_TIMEOUT": "16",
     "RAY_USAGE_STATS_ENABLED": "0",
     "RAY_ACCEL_ENV_VAR_OVERRIDE_ON_ZERO": "0",
     "RAY_DEDUP_LOGS": "0",
