@@ -34,7 +34,7 @@ import numpy as np
 
 from rayft.graph.storage.base.derived import derived
 from rayft.graph.storage.base.names import Names
-from rayft.graph.storage.base.value_codec import write_value
+from rayft.graph.storage.base.value_codec import write_float_lists, write_value
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import (
     CHUNK_BITS,
@@ -46,14 +46,16 @@ from rayft.graph.storage.cells.chunked import (
 )
 from rayft.graph.storage.cells.columns import OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.heap_matrices import heap_matrix
 from rayft.graph.storage.cells.labels import Labels
 from rayft.graph.storage.cells.packing import Pack, Packing
-from rayft.graph.storage.cells.portions import PORTION_BYTES, peeked, sizes_of
+from rayft.graph.storage.cells.portions import PORTION_BYTES, peeked, portions, sizes_of
 from rayft.graph.storage.cells.relationships import DEAD
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import TagArray
 from rayft.graph.storage.reading.bulk import Reads
 from rayft.graph.storage.schema import WITH_OPTIONS, Schema
+from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS, FloatLists
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["DIGEST_BYTES", "SCRUB_TURNS", "digest", "quick_digest"]
@@ -71,7 +73,7 @@ _NUMBER = struct.Struct("<q")
 
 
 class _Hash(Protocol):
-    def update(self, data: bytes, /) -> None: ...
+    def update(self, data: bytes | bytearray, /) -> None: ...
 
 
 def digest(root: Reads) -> bytes:
@@ -299,6 +301,8 @@ def _values(state: _Hash, tags: TagArray, cells: IntArray, heap: Heap) -> None:
     for tag, encoders in ((STRING, (_lengths, _joined)), (OBJECT, (_encoded,))):
         numbers = cells[tags == tag]
         is_small = not len(numbers) or sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX
+        if tag == OBJECT and not is_small and _float_lists(state, heap, numbers):
+            continue
         values = heap.peek(numbers).tolist() if is_small else []
         for encode in encoders:
             if is_small:
@@ -307,6 +311,29 @@ def _values(state: _Hash, tags: TagArray, cells: IntArray, heap: Heap) -> None:
             _numbers(state, sum(map(len, map(encode, peeked(heap, numbers)))))
             for data in map(encode, peeked(heap, numbers)):
                 state.update(data)
+
+
+def _float_lists(state: _Hash, heap: Heap, numbers: IntArray) -> bool:
+    """Feed embeddings to the hash as ``_values`` would, but without an object for each.
+
+    Returns False, and feeds nothing, unless all values are packed lists of one length.
+    """
+    batches, widths = [numbers[part] for part in portions(sizes_of(heap, numbers))], set()
+    for batch in batches:
+        if (matrix := heap_matrix(heap, batch)) is None:
+            return False
+        widths.add(matrix.shape[1])
+    if len(widths) > 1 or widths.pop() not in MATRIX_WIDTHS:
+        return False
+    _numbers(state, len(numbers) * len(_encoded(heap.peek(numbers[:1]).tolist())))
+    for batch in batches:
+        # A checkpoint may have put the lists into a page with other values meanwhile.
+        if (matrix := heap_matrix(heap, batch)) is None:
+            state.update(_encoded(heap.peek(batch).tolist()))
+        else:
+            write_float_lists(out := bytearray(), FloatLists(matrix))
+            state.update(out)
+    return True
 
 
 def _few_values(state: _Hash, tags: list[int], cells: list[int], values: list[Any]) -> None:

@@ -89,3 +89,14 @@ def test_a_matrix_is_read_from_pages_and_from_newer_values(other, monkeypatch):
     root.apply(WriteSet([SetNodeProperty(IDS[5:6], "e", Vector.from_values([other]))]))
     assert root.node_columns[0].matrix(IDS) is None
     assert BlockStore().reopened(root).node_columns[0].matrix(IDS) is None
+
+
+@pytest.mark.parametrize("last", [[0.5] * 9, None, [0.1] * 9, [0.5] * 18, [1] * 9, "text"])
+def test_the_digest_of_large_matrices_is_that_of_their_lists(last, monkeypatch):
+    values, root = np.random.default_rng(1).random((ROWS, 9), np.float32).tolist(), Root.empty()
+    root.apply(WriteSet([CreateNodes(IDS, (), {"e": Vector.objects([*values[1:], last])})]))
+    expected = digest(root)
+    monkeypatch.setitem(digest.__globals__, "_HELD_BYTES_MAX", 0)
+    for portion_bytes in (1, 200):
+        monkeypatch.setattr("rayft.graph.storage.cells.portions.PORTION_BYTES", portion_bytes)
+        assert digest(root) == digest(BlockStore().reopened(root)) == expected
