@@ -31,6 +31,9 @@ _ENTRIES_MAX = 1 << 19
 _ENTRY_BYTES = 128
 _WALKS_MAX = 8_192
 _PROBES_MAX = 65_536
+# If all rows have an end in common, one complete search can serve them. This many of those rows
+# then cost as much as one row with a search of its own.
+_ROWS_PER_SEARCH = 8
 
 # Walks, and for each the row that it belongs to.
 Found = tuple[IntArray, Walks]
@@ -171,10 +174,11 @@ class ManySearches:
         stepper = self._stepper
         ahead, back = self._side(sources, backwards=False), self._side(targets, backwards=True)
         going, length = np.arange(len(sources)), 0
+        sharing = _ROWS_PER_SEARCH if min(len(ahead.nodes), len(back.nodes)) == 1 else 1
         while len(going) and length != stepper.maximum:
             costs = ahead.serve(going), back.serve(going)
             near = ahead if costs[0] <= costs[1] else back
-            if not self._affords(min(costs), going):
+            if not self._affords(min(costs), going, sharing):
                 break
             near.advance()
             length += 1
@@ -208,9 +212,9 @@ class ManySearches:
     def _side(self, nodes: IntArray, *, backwards: bool) -> _SearchSide:
         return _SearchSide(self._stepper, self._rows, nodes, backwards=backwards, every=self._every)
 
-    def _affords(self, entries: int, going: IntArray) -> bool:
+    def _affords(self, entries: int, going: IntArray, sharing: int = 1) -> bool:
         self._entries_left -= entries
-        self._cost.add_level(entries, len(going))
+        self._cost.add_level(entries, len(going) // sharing)
         if self._entries_left < 0 or self._cost.is_deep:
             self.waiting = self._rows[going]
             return False

@@ -131,6 +131,7 @@ def answer(text, checks_max=CHECKS_MAX, **limits):
         ("MATCH p = allShortestPaths((A)-[:C*]-(Z)) RETURN count(p), max(COST)", [2**40, 80]),
         ("MATCH p = ALL SHORTEST (A)-[:C]-+(Z) RETURN COST AS c ORDER BY c LIMIT 2", [40, 41]),
         ("MATCH p = (A)-[:R*]-(Z) RETURN length(p) LIMIT 1", [40]),
+        ("MATCH p = (A)-[:R*]-({name: '39'}) RETURN length(p) LIMIT 1", [39]),
         ("MATCH p = (A)-[:R*]-(Z) RETURN length(p) LIMIT 2", [40, 40]),
         ("MATCH (A)-[:R*]->(x) RETURN size(apoc.coll.toSet(collect(x.name)))", [40]),
         (
@@ -271,3 +272,22 @@ def test_paths_that_come_once_for_each_row_of_earlier_transactions():
         db.query("CREATE (:N {id: 0})-[:R {w: 1}]->()-[:R {w: 1}]->()")
         assert db.query(f"{start} RETURN count(DISTINCT p)").single()[0] == 2
         assert db.query(f"{start} {totals}").single()[0] == 2
+
+
+@pytest.mark.extended
+def test_a_chain_passes_its_target_again_only_on_a_cycle():
+    graph = Graph(
+        "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE",
+        "UNWIND range(0, 3000) AS i CREATE (:N {id: i})",
+        "MATCH (a:N), (b:N {id: a.id + 1}) CREATE (a)-[:R {to: b.id}]->(b)",
+    )
+    text = "MATCH (:N {id: 0})-[q:R*]->(:N {id: 20}) RETURN [r IN q | r.to] AS l ORDER BY l"
+    assert plain(graph.run(text)) == [[[*range(1, 21)]]]
+    graph.run("MATCH (a:N {id: 3000}), (b:N {id: 20}) CREATE (a)-[:R {to: 20}]->(b)")
+    assert plain(graph.run(text)) == [[[*range(1, 21)]], [[*range(1, 3001), 20]]]
+    for pattern, last in ("(a)-[:R*]->(b)", 100), ("(b)<-[:R*]-(a)", 0):
+        rows = graph.run(
+            "MATCH (a:N {id: 0}) UNWIND [2000, 2500, 100] AS i MATCH (b:N {id: i})"
+            f" MATCH p = shortestPath({pattern}) RETURN length(p), last(nodes(p)).id"
+        )
+        assert plain(rows)[-1] == [100, last]

@@ -175,14 +175,17 @@ class ReachOperator(Operator):
         """The least length for each pair, or -1. None unless all pairs have an end in common."""
         steps, backwards = self.steps.bounded(execution), bool((sources != sources[0]).any())
         near, far = (targets, sources) if backwards else (sources, targets)
-        if not self.walks or not steps.alike or steps.minimum > 1 or (near != near[0]).any():
+        if not self.walks or steps.minimum > 1 or (near != near[0]).any():
+            return None
+        avoided = _common_relationships(chunk, steps.distinct_from)
+        if avoided is None or not replace(steps, distinct_from=()).alike:
             return None
         if backwards and steps.test is not None:
             return None  # the test might fail for a step that no source reaches
         # A write may change the graph between two chunks.
         cache = execution.context.cache if execution.writer is None else {}
-        end = near.item(0), backwards
-        kept: tuple[tuple[int, bool], SharedEnd] | None = cache.get((self, SharedEnd))
+        end = near.item(0), backwards, avoided
+        kept: tuple[tuple[int, bool, list[int]], SharedEnd] | None = cache.get((self, SharedEnd))
         if kept is None or kept[0] != end:
             # Do not skip steps whose test raises an error: this search also serves later chunks,
             # whose matches may use those steps.
@@ -250,6 +253,17 @@ class ReachOperator(Operator):
             searches, nodes = np.divmod(np.concatenate(undecided), stepper.width)
             detours = _Detours(stepper, origins.rows[searches], nodes, self.length)
             yield from detours.step_aside(origins, searches, arange(len(nodes)))
+
+
+def _common_relationships(chunk: Chunk, names: tuple[str, ...]) -> list[int] | None:
+    """The relationship in each of some columns; None unless all rows have the same single one."""
+    columns = [chunk.columns[name] for name in names]
+    for column in columns:
+        if column.kind is not Kind.RELATIONSHIP or column.null_mask().any():
+            return None
+        if (column.data != column.data[0]).any():
+            return None
+    return [column.data.item(0) for column in columns]
 
 
 def _for_each_row(found: Iterator[Reached], rows: IntArray, numbers: IntArray) -> Iterator[Reached]:

@@ -39,6 +39,7 @@ from rayft.graph.cypher.rules.paths.collected_sets import with_distinct_ends
 from rayft.graph.cypher.rules.paths.end_steps import with_end_step, with_length_column
 from rayft.graph.cypher.rules.paths.goals import with_bounds, with_goal
 from rayft.graph.cypher.rules.paths.nearest import (
+    first_passing_path,
     nearest_meetings,
     shortest_of_groups,
     with_presorted_top,
@@ -141,8 +142,9 @@ class _MethodChooser:
             return self._reduced(step, readers, is_many=False) or (step, readers)
         if (search := first_match(step, readers) or shortest_of_groups(step, readers)) is not None:
             return search, readers
-        if not is_many and (first := first_paths(step, readers, self._fresh)) is not None:
-            return first, readers
+        if not is_many and isinstance(consumer, p.Limit):
+            first = first_paths(step, readers, self._fresh) or first_passing_path(step, readers)
+            return first or step, readers
         runs_once = self._one_row and is_single(step.input)
         readers = counting_paths_once(step, readers) if runs_once else readers
         best = ranked(step, readers, self._fresh, runs_once=runs_once)

@@ -23,7 +23,7 @@ from rayft.graph.cypher.rules.top import rows_wanted
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["nearest_meetings", "shortest_of_groups", "with_presorted_top"]
+__all__ = ["first_passing_path", "nearest_meetings", "shortest_of_groups", "with_presorted_top"]
 
 _FILTERS = (p.Filter, p.SemiApply)
 # The maximum number of source nodes for which to search. Each source needs its own search, which
@@ -133,6 +133,18 @@ def nearest_meetings(
         partner=(s.Variable(partner), other.minimum),
         rows=step.rows,
     )
+
+
+def first_passing_path(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.ShortestPath | None:
+    """Below LIMIT 1, try only one shortest path to each end, if conditions read only the ends."""
+    passed, limit = until_consumer(readers)
+    if not isinstance(limit, p.Limit) or (limit.limit, limit.skip) != (s.Literal(1), None):
+        return None
+    if step.mode is not None or step.minimum > 1 or step.maximum is not None:
+        return None
+    has_filter = any(isinstance(each, _FILTERS) for each in passed)
+    columns = _PathColumns(str(step.relationship))
+    return shortest(step) if has_filter and all(map(columns.follow, passed)) else None
 
 
 def shortest_of_groups(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.ShortestPath | None:

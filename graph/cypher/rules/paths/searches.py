@@ -20,7 +20,12 @@ from rayft.graph.cypher.rules.paths.readers import (
     until_consumer,
     until_reduced,
 )
-from rayft.graph.cypher.rules.paths.shapes import cycle_test, follows_paths, is_alike
+from rayft.graph.cypher.rules.paths.shapes import (
+    cycle_test,
+    follows_paths,
+    is_alike,
+    without_arrival,
+)
 
 __all__ = ["first_match", "needs_only_ends", "searched", "searches_each_row"]
 
@@ -34,6 +39,7 @@ def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) ->
     if not needs.is_reachability or not _search_pays(step):
         return None
     length = needs.measures[0].name if needs.measures else None
+    step = without_arrival(step)
     is_shared = is_alike(step) and not step.distinct_from
     is_any = (step.minimum, step.maximum, step.longest, length) == (1, None, None, None)
     step = replace(step, relationship=None, end_test=None, reach=True, length=length)

@@ -29,6 +29,7 @@ __all__ = [
     "is_alike",
     "on_cycles",
     "partner_of",
+    "without_arrival",
 ]
 
 _Link = p.Expand | p.RelationshipScan | p.VariableExpand
@@ -65,6 +66,20 @@ def go_on(step: p.VariableExpand, later: Sequence[p.Expand | p.VariableExpand]) 
             return False
         ahead.add(ends[1])
     return not later or (step.maximum, step.longest, step.mode) == (None, None, None)
+
+
+def without_arrival(search: p.VariableExpand) -> p.VariableExpand:
+    """Let the search of ``(a)-[r]->(b)-[*0..]->(c)`` ignore ``r``, so that rows can share it.
+
+    No shortest path from ``b`` returns to ``b``, and so none uses ``r``.
+    """
+    link, _ = below_run(search.input, p.Filter)
+    if search.minimum or not isinstance(link, p.Expand):
+        return search
+    if (ends := _along(search, link)) is None or ends[1] != search.source:
+        return search
+    others = tuple(name for name in search.distinct_from if name != link.relationship)
+    return replace(search, distinct_from=others)
 
 
 def follows_paths(step: p.VariableExpand) -> bool:

@@ -71,7 +71,7 @@ def groups_of(chunk: Chunk, names: Iterable[str]) -> IntArray:
             continue
         codes = np.where(is_null, 0, 1 + numbered(identities)[1])
         _, groups = numbered(groups * (chunk.length + 1) + codes)
-    if (groups[1:] >= groups[:-1]).all():
+    if chunk.length == 1 or (groups[1:] >= groups[:-1]).all():
         return groups
     _, firsts = np.unique(groups, return_index=True)
     return numbered(firsts.take(groups))[1]

@@ -17,7 +17,7 @@ from itertools import chain
 import numpy as np
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.operators.base import Execution, pick
+from rayft.graph.cypher.operators.base import Execution, pick, slices
 from rayft.graph.cypher.operators.paths.methods.base import (
     MANY_PATHS,
     MethodParts,
@@ -260,10 +260,6 @@ class PathSummaryOperator(PathMethodOperator):
     ) -> Iterator[Chunk]:
         """Join ``group`` with ``found`` on equal node positions ``on`` (None: cross join)."""
         step, size = self.parts.expansion, execution.chunk_rows
-        left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
-        order = right.argsort(kind="stable")
-        sizes = np.bincount(right, minlength=len(paths.ends) + 1)  # the position -1 has no rows
-        starts, counts = (sizes.cumsum() - sizes).take(left), sizes.take(left)
         if not step.into and step.target not in found.columns:
             # Fill the target column with an arbitrary end node. Only the recheck of a predicate can
             # still read the column, and every end node passes that predicate.
@@ -271,6 +267,15 @@ class PathSummaryOperator(PathMethodOperator):
             found = found.with_columns({step.target: Vector(Kind.NODE, np.full(found.length, end))})
         if step.relationship is not None and not self.plan.continued:
             found = found.with_columns({step.relationship: Vector.nulls(Kind.OBJECT, found.length)})
+        if on is None and group.length == 1:
+            for some in slices(found, size) if found.length else ():
+                execution.budget.check()
+                yield pick(group, np.zeros(some.length, dtype=np.int64), some.columns)
+            return
+        left, right = on or (np.zeros(group.length, np.int64), np.zeros(found.length, np.int64))
+        order = right.argsort(kind="stable")
+        sizes = np.bincount(right, minlength=len(paths.ends) + 1)  # the position -1 has no rows
+        starts, counts = (sizes.cumsum() - sizes).take(left), sizes.take(left)
         for piece in pieces(counts, size):
             rows = np.arange(piece.start, piece.stop).repeat(counts[piece])
             places = order.take(spans(starts[piece], counts[piece]))
