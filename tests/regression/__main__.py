@@ -12,7 +12,6 @@ parser.add_argument("--seeds", type=int, default=2_000, help="how many; each giv
 parser.add_argument("--first", type=int, default=0, help="the first seed")
 parser.add_argument("--only", type=int, nargs="+", help="run just these seeds")
 parser.add_argument("--people", type=int, default=20_000, help="the size of the graph")
-parser.add_argument("--verbose", action="store_true", help="print the verdict of every seed")
 options = parser.parse_args()
 
 directory = ROOT / "build" / "releases"
@@ -23,8 +22,8 @@ with versions(directory, options.people) as (current, releases):
         statement = statement_of(seed, options.people)
         word, description = verdict(statement, current, releases, timed=True)
         counts[word] += 1
-        if options.verbose:
-            print(f"seed {seed}: {word}", flush=True)
+        if counts.total() % 100 == 0:
+            print(f"{counts.total()} statements compared", file=sys.stderr)
         if description:
             has_regressed = True
             print(f"seed {seed} {word}: {description}")

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import NamedTuple
@@ -74,7 +75,9 @@ def versions(directory: Path, people: int):
 
 def verdict(statement, current, releases, *, timed) -> tuple[str, str]:
     """A word for how a statement has fared, and a description if that is a regression."""
-    before = {name: version.run(statement, SECONDS_MAX) for name, version in releases.items()}
+    with ThreadPoolExecutor() as pool:
+        runs = pool.map(lambda version: version.run(statement, SECONDS_MAX), releases.values())
+        before = dict(zip(releases, runs, strict=True))
     answered = {name: each for name, each in before.items() if each.status == "answered"}
     if all(each.status == "stopped" for each in before.values()):
         return "too long for the releases", ""
