@@ -46,6 +46,8 @@ FAILED = object()
 # A filter bisects failing chunks until the run has had this many errors, which is enough to
 # isolate one bad row. With many bad rows, it is cheaper to pass whole slices on to the recheck.
 _FILTER_ERRORS_MAX = 16
+# A chunk, its halves and its quarters. If all of them fail, that limit would isolate no bad row.
+_HOPELESS_ATTEMPTS = 7
 
 _Result = TypeVar("_Result")
 
@@ -69,8 +71,14 @@ def attempts(
     A slice that fails is halved, unless the run has deferred more than ``errors_max`` errors.
     """
     budget, cache, pending = execution.budget, execution.context.cache, deque([(0, chunk.length)])
+    tried = failed = 0
     while pending:
+        if tried == failed == _HOPELESS_ATTEMPTS and errors_max < inf:
+            cache[defer_error] += errors_max  # later chunks are not halved either
+            yield from ((slice(*rows), None) for rows in pending)
+            return
         start, stop = pending.popleft()
+        tried += 1
         used_bytes, result = budget.used_bytes, None
         try:
             result = compute(chunk.slice(start, stop) if stop - start < chunk.length else chunk)
@@ -79,6 +87,7 @@ def attempts(
                 raise
             defer_error(execution)
         if result is None:
+            failed += 1
             budget.release(max(budget.used_bytes - used_bytes, 0))
             budget.check()
         if result is not None or stop - start <= 1 or cache[defer_error] > errors_max:

@@ -125,6 +125,7 @@ class PatternSolver:
     def __init__(self, context: PlannerContext, plan: p.Plan, scope: Scope, depth: int = 0) -> None:
         self.context = context
         self.depth = depth  # the nesting depth of remainder plans (``remainders.py``)
+        self.enclosing: Unmatched | None = None  # the whole pattern, if this is one side of a join
         self.plan = plan
         self.outer = scope
         self.scope: Scope = dict(scope)
@@ -313,7 +314,7 @@ class PatternSolver:
             test, waiting = each.expression, ready[count:]
             if self._precedes_long_pattern() and self.rechecks.may_guard(test):
                 self._guarded_filter(test, waiting, *current)
-            elif len(self.graph.nodes) > 1 and self.rechecks.needs_guard(test):
+            elif len((self.enclosing or self).graph.nodes) > 1 and self.rechecks.needs_guard(test):
                 # Another join order might have tested the predicates on other variables first.
                 others = [other for other in waiting if other.variables != each.variables]
                 self._guarded_filter(test, others, *current)
@@ -332,7 +333,9 @@ class PatternSolver:
     def _guarded_filter(self, test: s.Expression, waiting: list[Predicate], *edges: Edge) -> None:
         """Add a filter that raises errors only for rows that pass ``waiting`` and then match."""
         step = p.Filter(*self.context.lift(self.plan, test, self.scope), rows=self._passing(test))
-        if waiting or not self._is_complete():
+        if self.enclosing is not None:
+            step = self.rechecks.guarded_filter(step, self.enclosing.without([test]))
+        elif waiting or not self._is_complete():
             state = self._unmatched(*edges)
             state.graph.predicates = [*waiting, *state.graph.predicates]
             step = self.rechecks.guarded_filter(step, state)
@@ -829,6 +832,7 @@ class PatternSolver:
         part, state = PatternSolver(self.context, p.Argument(), {}, self.depth), self._unmatched()
         part.graph, part.names = self.graph.split_off(names), self.names
         part.estimates, part.rechecks = self.estimates, self.rechecks
+        part.enclosing = self.enclosing or state
         right, found = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
             self._unwind_membership(names, state)

@@ -94,8 +94,9 @@ def test_a_failed_key_matters_only_on_a_match(graph, match):
 
 
 @pytest.mark.parametrize("test", ["assert(a.k = 1)", "1 / a.k + rand() > 0"])
-def test_a_predicate_without_a_recheck_fails_only_on_a_match(graph, test):
-    text = f"MATCH (a:A)-->()-->(c) WHERE c.good = $good AND {test} RETURN count(*)"
+@pytest.mark.parametrize("before", ["", "CREATE (j:Job) WITH j"])
+def test_a_predicate_without_a_recheck_fails_only_on_a_match(graph, before, test):
+    text = f"{before} MATCH (a:A)-->()-->(c) WHERE c.good = $good AND {test} RETURN count(*)"
     assert_only_a_match_fails(graph, text)
 
 
