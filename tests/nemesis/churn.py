@@ -11,10 +11,11 @@ Each round also changes the leader, creates and drops a database, a branch, a us
 connections, sends new query texts and reads the change stream. ``rayft backup --every`` runs all
 the time. The change log grows to 512 MiB by design, so each cycle of two rounds discards it.
 
-After each cycle, the processes are sampled as in ``soak.py``. Server 3 is then killed, to measure a
-start; the other two run all the time. Costs are processor times, in multiples of a reference loop
-that runs beside them, because the speed of a shared machine varies. The last sixth of the samples
-is compared with the second sixth.
+After each cycle, the cluster rests until a new backup has replaced the cycle's archived log. Its
+processes are sampled as in ``soak.py``. Server 3 is then killed, to measure a start; the other two
+run all the time. Processor times vary twofold on a shared machine, so each cost is a percentage of
+that of a *control* cluster, which has no churn and does the same work at the same time. The last
+sixth of the samples is compared with the second sixth.
 """
 
 from __future__ import annotations
@@ -27,11 +28,13 @@ import statistics
 import sys
 import time
 from collections.abc import Sequence
-from contextlib import suppress
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 
 import psutil
 
 import rayft
+from rayft.actors.tools.backup.file_names import backup_names, log_names, made_at
 from tests.cluster.running import eventually
 
 from .__main__ import interrupted
@@ -45,11 +48,11 @@ RAFT = {"election_timeout_min": 5_000, "election_timeout_max": 7_000}
 # Servers keep 4 MiB of log for followers. This value fills that in the second group's first cycles.
 BLOB_BYTES = 400_000
 # Servers take a last checkpoint five seconds after large writes. Samples are taken after that.
-REST_SECONDS_MIN = 10.0
+REST_SECONDS = 10.0
 NEW_KEYS = 10  # in each round
 # The survivors of a round live for this many rounds.
 SURVIVED_ROUNDS = 8
-BATCHES, BATCH_TRANSACTIONS = 4, 60
+TRANSACTIONS = 300
 STARTS = 2
 SCHEMA = (
     "CREATE CONSTRAINT FOR (s:Session) REQUIRE s.id IS UNIQUE",
@@ -67,6 +70,7 @@ ARRIVE = """MATCH (hub:Hub) UNWIND range($first, $first + 999) AS i
     SET s += $extras[i % size($extras)]"""
 LEAVE = """MATCH (s:Session) WHERE s.round < $round AND (s.id % 500 > 0 OR s.round < $oldest)
     DETACH DELETE s"""
+VISIT = "MATCH (:Session {id: $id})-[:AT]->(hub) SET hub.visits = hub.visits + 1 RETURN 1"
 SEARCHES = (
     "MATCH (s:Session) WHERE s.token ENDS WITH 'w' + $id RETURN s.id",
     "MATCH (s:Session) WHERE point.distance(s.place, point({x: $id, y: $id % 97})) < 1 RETURN s.id",
@@ -77,22 +81,54 @@ SEARCHES = (
 )
 
 
+class Measured:
+    """A cluster whose starts and transactions are measured."""
+
+    def __init__(self, deployment: OneCommand, system: rayft.Database) -> None:
+        self.deployment, self.system, self.db = deployment, system, system.use(NAME)
+
+    def visit(self, session: int) -> None:
+        self.db.query(VISIT, id=session).single()
+
+    def restart(self) -> float:
+        """Kill server 3, and return its processor seconds from its start to its first answer."""
+        deployment, old = self.deployment, self.deployment.pid(3)
+
+        def has_started() -> bool:
+            return deployment.pid(3) not in (None, old) and bool(deployment.is_whole())
+
+        deployment.kill(3)
+        eventually(has_started, "server 3 starts again", 300)
+        with deployment.driver(3) as driver:
+            driver.execute_query(
+                "MATCH (s)-[:AT]->() RETURN sum(s.id)", database_=NAME, routing_="r"
+            )
+        return self.processor_seconds([3])
+
+    def processor_seconds(self, servers: Sequence[int] = (1, 2, 3)) -> float:
+        times = (psutil.Process(self.deployment.pid(server)).cpu_times() for server in servers)
+        return sum(one.user + one.system for one in times)
+
+
 class Churn:
     """Runs the rounds on one cluster, and checks their answers."""
 
-    def __init__(self, deployment: OneCommand, system: rayft.Database, sessions: int) -> None:
+    def __init__(self, cluster: Measured, control: Measured, sessions: int) -> None:
+        deployment, system = cluster.deployment, cluster.system
         self._deployment, self._system, self._sessions = deployment, system, sessions
+        self._cluster, self._control = cluster, control
         self.rounds = 0
         system.query("CREATE GROUP")
-        for name in (NAME, MOVING):
-            system.query(f"CREATE DATABASE {name} OPTIONS {{group: 0}}")
+        for owner, name in ((system, NAME), (system, MOVING), (control.system, NAME)):
+            owner.query(f"CREATE DATABASE {name} OPTIONS {{group: 0}}")
             for text in SCHEMA:
-                system.use(name).query(text)
-        self._db = system.use(NAME)
+                owner.use(name).query(text)
+        control.system.query("SET SERVER 1 TO LEADER")
+        self._replace_sessions(control.db, sessions)
+        self._db = cluster.db
         self._backups = deployment.place.path / "backups"
-        self._backups_peak_mb = 0.0
         program = [sys.executable, "-m", "rayft", "backup", f"{self._backups}/", "--users"]
-        flags = ["--every=1m", "--keep=2", f"--address={deployment.address(1)}"]
+        flags = ["--every=1m", "--keep=1", f"--address={deployment.address(1)}"]
         self._backup_command = deployment.place.run_program(program + flags)
 
     def cycle(self) -> None:
@@ -112,19 +148,25 @@ class Churn:
         self._db.query("CREATE SNAPSHOT")
 
     def measure(self) -> list[Sample]:
-        """Sample the cluster at rest. Other load only adds to a cost, so the least one counts."""
+        """Let the cluster come to rest, and sample it."""
+        ended = datetime.now(UTC)
+        self._control.db.query("CREATE SNAPSHOT")  # as the cycle did, so that starts replay no log
+        eventually(lambda: self._oldest_backup_file() > ended, "old backups and logs expire", 600)
+        time.sleep(REST_SECONDS)
         held = [*sample(self._deployment), self._sample_backups()]
-        start_cost = min(self._start_cost() for _ in range(STARTS))
+        start_cost = statistics.mean(self._start_cost() for _ in range(STARTS))
         costs = {"start_cost": start_cost, "transaction_cost": self._transaction_cost()}
         return [*held, Sample("the cluster", costs)]
+
+    def _oldest_backup_file(self) -> datetime:
+        names = [name for _, _, files in os.walk(self._backups) for name in files]
+        return made_at(min(backup_names(names) + log_names(names)))
 
     def _sample_backups(self) -> Sample:
         command = self._backup_command
         assert command.process.poll() is None, command.output
         memory_mb = psutil.Process(command.process.pid).memory_info().rss / 2**20
-        # The folder's size swings with the writes since its oldest backup, so its peak is judged.
-        self._backups_peak_mb = max(self._backups_peak_mb, size_mb(self._backups))
-        return Sample("the backups", {"memory_mb": memory_mb, "peak_mb": self._backups_peak_mb})
+        return Sample("the backups", {"memory_mb": memory_mb, "folder_mb": size_mb(self._backups)})
 
     def _replace_sessions(self, db: rayft.Database, sessions: int) -> None:
         number, first = self.rounds, self.rounds * sessions
@@ -165,57 +207,20 @@ class Churn:
                     driver.execute_query(text, database_=NAME)
 
     def _transaction_cost(self) -> float:
-        """The cost of a small write on all servers together, in the cheapest batch."""
-        costs, members = [], self._deployment.members
-        for batch in range(BATCHES):
-            before, references = sum(map(self._processor_ms, members)), []
-            for number in range(BATCH_TRANSACTIONS):
-                self._db.query(
-                    "MATCH (:Session {id: $id})-[:AT]->(hub) SET hub.visits = hub.visits + 1",
-                    id=(self.rounds - 1) * self._sessions + batch * BATCH_TRANSACTIONS + number,
-                )
-                references.append(_reference_ms())
-            spent = sum(map(self._processor_ms, members)) - before
-            costs.append(spent / BATCH_TRANSACTIONS / statistics.median(references))
-        return min(costs)
+        """The cost of small writes on all servers together, in percent of the control's."""
+        cluster, control = self._cluster, self._control
+        before, control_before = cluster.processor_seconds(), control.processor_seconds()
+        for number in range(TRANSACTIONS):
+            cluster.visit((self.rounds - 1) * self._sessions + number)
+            control.visit(number)
+        spent = cluster.processor_seconds() - before
+        return 100 * spent / (control.processor_seconds() - control_before)
 
     def _start_cost(self) -> float:
-        """The cost of server 3 from its start to its first answer."""
-        deployment, old = self._deployment, self._deployment.pid(3)
-        references = []
-
-        def has_started() -> bool:
-            references.extend(_reference_ms() for _ in range(10))
-            return deployment.pid(3) not in (None, old) and bool(deployment.is_whole())
-
-        deployment.kill(3)
-        eventually(has_started, "server 3 starts again", 300)
-        with deployment.driver(3) as driver:
-            driver.execute_query(
-                "MATCH (s)-[:AT]->() RETURN sum(s.id)", database_=NAME, routing_="r"
-            )
-        return self._processor_ms(3) / statistics.median(references)
-
-    def _processor_ms(self, server: int) -> float:
-        times = psutil.Process(self._deployment.pid(server)).cpu_times()
-        return 1_000 * (times.user + times.system)
-
-
-def _reference_ms() -> float:
-    """The processor time of a fixed piece of work, which takes about a millisecond."""
-    began = time.thread_time()
-    sorted({str(number * 7_919): number for number in range(3_000)})
-    return 1_000 * (time.thread_time() - began)
-
-
-def _processor_seconds(deployment: OneCommand) -> dict[int, float]:
-    """The processor time of this process and of each one in the deployment, by process id."""
-    seconds = {}
-    for pid in (os.getpid(), *deployment.place.processes()):
-        with suppress(psutil.NoSuchProcess):
-            times = psutil.Process(pid).cpu_times()
-            seconds[pid] = times.user + times.system
-    return seconds
+        """The cost of a start of server 3, in percent of the control's."""
+        with ThreadPoolExecutor() as pool:
+            spent, control_spent = pool.map(Measured.restart, (self._cluster, self._control))
+        return 100 * spent / control_spent
 
 
 def _judge(samples: Sequence[Sequence[Sample]]) -> list[str]:
@@ -243,21 +248,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.nemesis.churn")
     parser.add_argument("--hours", type=float, default=1.0)
     parser.add_argument("--thousands", type=int, default=4, help="of sessions in each round")
-    parser.add_argument("--cores", type=float, default=0.35, help="to use on average")
     options = parser.parse_args(arguments)
     signal.signal(signal.SIGTERM, interrupted)
     logging.getLogger("neo4j").setLevel(logging.CRITICAL)
     samples: list[list[Sample]] = []
-    with OneCommand(**RAFT) as deployment, rayft.connect(f"neo4j://{deployment.address(1)}") as db:
-        churn = Churn(deployment, db, 1_000 * options.thousands)
+    with (
+        OneCommand(**RAFT) as deployment,
+        OneCommand(**RAFT) as control,
+        rayft.connect(f"neo4j://{deployment.address(1)}") as db,
+        rayft.connect(f"neo4j://{control.address(1)}") as control_db,
+    ):
+        sessions = 1_000 * options.thousands
+        churn = Churn(Measured(deployment, db), Measured(control, control_db), sessions)
         end = time.monotonic() + options.hours * 3600
-        began, before = time.monotonic(), _processor_seconds(deployment)
         while time.monotonic() < end:
             churn.cycle()
-            after = _processor_seconds(deployment)
-            used = sum(seconds - before.get(pid, 0.0) for pid, seconds in after.items())
-            time.sleep(max(REST_SECONDS_MIN, began + used / options.cores - time.monotonic()))
-            began, before = time.monotonic(), after
             samples.append(churn.measure())
             print(_row(churn.rounds, samples[-1]), flush=True)
         findings = deployment.trouble() + _judge(samples)
