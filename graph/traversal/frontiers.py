@@ -280,7 +280,8 @@ def _without(pairs: IntArray, others: IntArray) -> IntArray:
     both = _merged(others << 1, pairs << 1 | 1)
     is_new = (both & 1).astype(np.bool_)
     is_new[1:] &= both[1:] - both[:-1] != 1
-    return both.compress(is_new) >> 1
+    remaining: IntArray = both.compress(is_new) >> 1
+    return remaining
 
 
 def _merged(pairs: IntArray, others: IntArray) -> IntArray:

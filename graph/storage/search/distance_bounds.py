@@ -109,7 +109,7 @@ class DistanceBounds:
         check: Callable[[], None],
     ) -> None:
         self._queried, self._selections, self._margin = queried, selections, margin
-        bounds = []
+        bounds: list[Floats] = []
         for number, rows in selections:
             if bounds:
                 check()

@@ -187,7 +187,8 @@ class _Pruner:
         unnest, each_element = self._without_comprehension(unnest)
         later = [*each_element, *self._later[end + 1 :]]
         read = self._needed.union(*[operator.reads for operator in later])
-        if unnest.source not in map(s.Variable, names) or names & read:
+        unnests_the_list = any(unnest.source == s.Variable(name) for name in names)
+        if not unnests_the_list or names & read:
             return []
         if not self._may_ungroup(grouping, later, read):
             return []

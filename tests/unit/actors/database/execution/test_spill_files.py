@@ -48,7 +48,7 @@ def test_a_file_that_cannot_be_made_fails_its_statement(tmp_path, monkeypatch):
         SpillFiles(tmp_path / "missing").create()
     monkeypatch.setattr(spill_files, "_FILES_MAX", 2)
     files = SpillFiles(tmp_path)
-    with pytest.raises(LimitError, match="2 of them"):
+    with pytest.raises(LimitError, match="2 temporary files"):
         [files.create() for _ in range(3)]
 
 
@@ -56,7 +56,7 @@ def test_files_leave_most_descriptors_to_the_log_and_to_clients(tmp_path, monkey
     monkeypatch.setattr(resource, "getrlimit", lambda _: (40, resource.RLIM_INFINITY))
     files = SpillFiles(tmp_path)
     held = [files.create() for _ in range(10)]
-    with pytest.raises(LimitError, match=r"10 of them.*ulimit -n"):
+    with pytest.raises(LimitError, match=r"10 temporary files.*ulimit -n"):
         files.create()
     held[0].close()
     files.create()
