@@ -60,7 +60,7 @@ _PROBED_HITS_MIN: Final = 10
 _SHORT_SEARCH_ROWS_MAX = 262_144
 
 
-class SearchBudget(Protocol):
+class VectorSearchBudget(Protocol):
     """The methods of a statement's ``Budget`` by which a search can be stopped."""
 
     def check(self) -> None: ...
@@ -73,7 +73,7 @@ def nearest(
     vector: Floats,
     count: int,
     keep: Keep | None = None,
-    budget: SearchBudget | None = None,
+    budget: VectorSearchBudget | None = None,
 ) -> tuple[IntArray, Floats]:
     """Find the ``count`` members of a vector index nearest to ``vector``, with their scores.
 
@@ -90,7 +90,7 @@ def nearest_among(
     vector: Floats,
     count: int,
     ids: IntArray,
-    budget: SearchBudget | None = None,
+    budget: VectorSearchBudget | None = None,
 ) -> tuple[IntArray, Floats]:
     """Like ``nearest``, among ``ids``, which are ascending and distinct."""
     return _TopHitsSearch(root, info, vector, count, None, budget).run(ids)
@@ -106,7 +106,7 @@ class _TopHitsSearch:
         vector: Floats,
         count: int,
         keep: Keep | None,
-        budget: SearchBudget | None,
+        budget: VectorSearchBudget | None,
     ) -> None:
         index = root.serving_index(info)
         assert isinstance(index, VectorIndex), "only a vector index has vectors"
