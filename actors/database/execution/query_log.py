@@ -68,6 +68,7 @@ class TextTotals(Totals, gc=False):
     plan_identity: int = 0  # identifies the plan that ``plan`` and ``indexes`` belong to
     weight: float = 0.0  # the decayed total time, computed when ``seconds`` was ``weighed_seconds``
     weighed_seconds: float = 0.0
+    direct_from_call: int = 0  # the value of ``calls`` from which a declined direct read is retried
 
     def add_small(self, rows: int, seconds: float, wait_seconds: float) -> None:
         """Count a call. This needs no lock: the interpreter does not switch threads within it."""
@@ -77,6 +78,11 @@ class TextTotals(Totals, gc=False):
         self.wait_seconds += wait_seconds
         if seconds > self.max_seconds:
             self.max_seconds = seconds
+
+    def examine_if_long(self, shape: Shape, root: Root, run_seconds: float) -> None:
+        """Store the plan and the index advice after a run that had no request."""
+        if run_seconds >= _EXAMINED_SECONDS:
+            _examine(self, shape, root)
 
 
 @dataclass(slots=True)

@@ -26,7 +26,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import OwnLog, use_own_log
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.execution.database import ServerDatabase, View
-from rayft.actors.database.execution.query_log import TEXTS_MAX, TextTotals
+from rayft.actors.database.execution.query_log import TextTotals
 from rayft.actors.database.execution.results import ROWS_BEFORE_COLUMNS
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.dialects import DIALECTS
@@ -82,8 +82,6 @@ class DirectReads:
         self._replica = assembly.replica
         self._own_log = own_log
         self._thread = ReadThread()
-        # For each declined statement, the number of calls from which it is tried again.
-        self._retry_at: dict[str, int] = {}
 
     def close(self) -> None:
         self._thread.stop()
@@ -131,8 +129,7 @@ class DirectReads:
         seconds = min(_SHORT_SECONDS_MAX, _TIMEOUT_SHARE_MAX * timeout, slow_seconds)
         if 2 * totals.seconds > calls * seconds or totals.rows > calls * ROWS_BEFORE_COLUMNS:
             return 0.0
-        is_due = calls >= self._retry_at.get(totals.query, 0)
-        return seconds if is_due and self._thread.is_free else 0.0
+        return seconds if calls >= totals.direct_from_call and self._thread.is_free else 0.0
 
     def _run_generated(self, read: _Read, seconds: float) -> DirectResult | None:
         began = read.database.used_at = self._executor.runtime.clock()
@@ -148,9 +145,7 @@ class DirectReads:
         began = read.database.used_at = self._executor.runtime.clock()
         result = self._thread.call(partial(self._run_operators, read, began, seconds), seconds)
         if result is None:
-            if len(self._retry_at) >= TEXTS_MAX:
-                self._retry_at = {}
-            self._retry_at[read.totals.query] = read.totals.calls + _CALLS_AFTER_DECLINE
+            read.totals.direct_from_call = read.totals.calls + _CALLS_AFTER_DECLINE
         return result
 
     def _run_operators(self, read: _Read, began: float, seconds: float) -> DirectResult | None:
@@ -163,7 +158,10 @@ class DirectReads:
         work = context.new_transaction(read.view.root)
         result = work.run(read.prepared, decode_parameters(read.values, DIALECT))
         # Most warnings are known before the first row is computed.
-        return None if result.notifications else self._encoded(read, result, began)
+        answer = None if result.notifications else self._encoded(read, result, began)
+        if answer is not None:
+            read.totals.examine_if_long(read.prepared.shape, read.view.root, answer.seconds)
+        return answer
 
     def _encoded(self, read: _Read, result: Result, began: float) -> DirectResult | None:
         """Encode all rows. Returns None if the result should be streamed, or has a warning."""

@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 import rayft
+from rayft.actors.database.execution import query_log
 from rayft.actors.launch.in_process import direct_reads
 from rayft.actors.launch.in_process.read_thread import ReadThread
 from rayft.actors.tools.client.bolt_connection import BoltConnection
@@ -153,6 +154,8 @@ def test_a_short_read_with_operators_needs_no_bolt_unless_it_is_unusual(operator
     warm(operators, rows, id=1)
     assert "300" in answer(rows, 300)[0] and sent
     assert answer(rows, 1) and sent  # a declined statement is not tried again at once
+    operators.query("RESET QUERY STATISTICS")
+    assert answer(rows, 1) == answer(rows, 1) and not sent
 
     warm(operators, "RETURN 1 / $id", id=1)
     with pytest.raises(rayft.QueryError, match="zero"):
@@ -161,6 +164,18 @@ def test_a_short_read_with_operators_needs_no_bolt_unless_it_is_unusual(operator
     (tmp_path / "a.csv").write_text("1\n")
     load = "LOAD CSV FROM $id AS row RETURN row"
     assert answer(load, "file:///a.csv") == answer(load, "file:///a.csv") and sent
+
+
+def test_a_short_read_that_becomes_longer_gets_index_advice(operators, sent, monkeypatch):
+    scan = "MATCH (p:Person {name: $name}) RETURN p.id"
+    operators.query("UNWIND range(100, 2000) AS i CREATE (:Person {id: i, name: 'Person ' + i})")
+    for seconds in (60, 0):
+        monkeypatch.setattr(query_log, "_EXAMINED_SECONDS", seconds)
+        sent.clear()
+        warm(operators, scan, name="Person 1")
+    assert not sent
+    totals = operators.query("SHOW QUERY STATISTICS YIELD query, advice")
+    assert "CREATE INDEX" in {row[0]: row[1] for row in totals}[scan]
 
 
 def test_an_abandoned_task_does_not_answer_the_next_caller():
