@@ -9,7 +9,7 @@ from unittest.mock import patch
 import pytest
 
 import rayft
-from rayft.graph.cypher.operators.paths.methods import cycles
+from rayft.graph.cypher.operators.paths.methods import best, cycles
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherArgumentError, LimitError
@@ -291,3 +291,19 @@ def test_a_chain_passes_its_target_again_only_on_a_cycle():
             f" MATCH p = shortestPath({pattern}) RETURN length(p), last(nodes(p)).id"
         )
         assert plain(rows)[-1] == [100, last]
+
+
+@pytest.mark.parametrize(
+    ("start", "page", "expected", "is_ranked"),
+    [
+        (30, "LIMIT 5000", 1024, False),
+        (30, "SKIP 1000 LIMIT 5000", 24, False),
+        (30, "SKIP 1020 LIMIT 10", 4, True),
+        (20, "LIMIT 1024", 1024, True),
+    ],
+)
+def test_a_large_limit_without_an_order_tries_a_listing_first(start, page, expected, is_ranked):
+    text = f"MATCH p = (:N {{id: {start}}})-[:R*]->(Z) WITH p {page} RETURN count(DISTINCT p)"
+    with patch.object(best, "CheapestFirst", wraps=best.CheapestFirst) as ranking:
+        assert answer(text, checks_max=100_000) == [expected]
+    assert ranking.called == is_ranked

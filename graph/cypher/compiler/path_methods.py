@@ -37,7 +37,9 @@ def _best(compiler: Compiler, plan: p.BestPaths, outer: Columns) -> tuple[Operat
     folds = [plan.fold] if plan.second is None else [plan.fold, plan.second]
     parts, columns = _parts(compiler, plan, folds, outer)
     accepts = _test(compiler, plan.accepts, columns, plan.row)
-    return BestPathsOperator(parts, plan, compiler.expression(plan.count, {}), accepts), columns
+    page_size = compiler.optional(plan.page_size, {})
+    count = compiler.expression(plan.count, {})
+    return BestPathsOperator(parts, plan, count, accepts, page_size), columns
 
 
 def _on_cycle(compiler: Compiler, plan: p.OnCycle, outer: Columns) -> tuple[Operator, Columns]:

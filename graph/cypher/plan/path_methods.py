@@ -121,6 +121,8 @@ class BestPaths(PathMethod):
     ``partner`` is set if a later expansion of the same kind leads to the same target. It holds that
     expansion's source node and minimum length. Pairs of paths are then ranked by their total
     length, and this node outputs the first path of each of the best pairs.
+
+    ``page_size`` is the LIMIT, if there is no ORDER BY and any paths will do.
     """
 
     accepts: Plan | None
@@ -130,6 +132,7 @@ class BestPaths(PathMethod):
     ties: bool
     second: PathFold | None = None
     partner: tuple[Variable, int] | None = None
+    page_size: Expression | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -107,8 +107,10 @@ def first_paths(
     lengths = p.Extend(step, ((name, call("size", s.Variable(str(step.relationship)))),))
     top = p.Top(lengths, ((name, False),), limit.limit, limit.skip)
     found = ranked(step, [lengths, top], fresh, runs_once=False)
+    if not isinstance(found, p.BestPaths):
+        return found
     # ``BestPaths`` compares the paths of several input rows, but a LIMIT prefers the first rows.
-    return found if isinstance(found, p.ShortestPath) or is_single(step.input) else None
+    return replace(found, page_size=limit.limit) if is_single(step.input) else None
 
 
 def _order_of(uses: PathUses, top: p.Top) -> tuple[p.PathFold, bool] | None:

@@ -38,6 +38,9 @@ _LENGTHS = (2, 8, 64)
 # multiples of the mean weight. That mean is estimated from ``_SAMPLED_WEIGHTS`` weights.
 _RADII, _SAMPLED_WEIGHTS = (8, 32), 64
 _BATCH_PATHS_MAX = 1_024
+# For a LIMIT of at least ``_LARGE_PAGE`` without an order, a listing is tried first. It may follow
+# ``_LISTED_PER_RANKED`` paths for each wanted one, because ranking a path costs much more.
+_LARGE_PAGE, _LISTED_PER_RANKED = 1_024, 16
 
 
 class _Wanted(NamedTuple):
@@ -54,18 +57,30 @@ class _Wanted(NamedTuple):
 class BestPathsOperator(PathMethodOperator):
     """Input rows with their best paths."""
 
-    __slots__ = ("accepts", "count", "plan")
+    __slots__ = ("accepts", "count", "page_size", "plan")
 
     def __init__(
-        self, parts: MethodParts, plan: p.BestPaths, count: Compiled, accepts: RowTest | None
+        self,
+        parts: MethodParts,
+        plan: p.BestPaths,
+        count: Compiled,
+        accepts: RowTest | None,
+        page_size: Compiled | None,
     ) -> None:
         super().__init__(parts)
         self.plan, self.count, self.accepts = plan, count, accepts
+        self.page_size = page_size
 
     def rows_for(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
         if self.plan.partner is not None:
             chunk = rows_with_nodes(execution, chunk, [self.plan.partner[0].name])
             return self.by_groups(execution, chunk, np.arange(chunk.length), self._best_of_pairs)
+        # SKIP has no part in this choice, so that all pages see the paths in the same order.
+        size = None if self.page_size is None else self.page_size.value(execution.context)
+        if type(size) is int and size >= _LARGE_PAGE:
+            listed = self.listed_if_few(execution, chunk, _LISTED_PER_RANKED * size)
+            if listed is not None:
+                return listed
         step = self.parts.expansion
         names = [*self.parts.context, *execution.carried, *([step.target] if step.into else [])]
         return self.by_groups(execution, chunk, groups_of(chunk, names), self._best)
