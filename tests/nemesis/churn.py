@@ -34,6 +34,7 @@ from datetime import UTC, datetime
 import psutil
 
 import rayft
+from rayft.actors.database.storage.compaction import LEFT_BYTES
 from rayft.actors.tools.backup.file_names import backup_names, log_names, made_at
 from tests.cluster.running import eventually
 
@@ -90,6 +91,10 @@ class Measured:
     def visit(self, session: int) -> None:
         self.db.query(VISIT, id=session).single()
 
+    def cause_checkpoint(self) -> None:
+        self.db.query("CREATE (:Ballast {blob: $blob})", blob=os.urandom(LEFT_BYTES))
+        self.db.query("MATCH (ballast:Ballast) DELETE ballast")
+
     def restart(self) -> float:
         """Kill server 3, and return its processor seconds from its start to its first answer."""
         deployment, old = self.deployment, self.deployment.pid(3)
@@ -142,15 +147,13 @@ class Churn:
             self._replace_sessions(moving, 1_000)
             moving.query("MATCH (hub:Hub) SET hub.blob = $blob", blob=os.urandom(BLOB_BYTES))
             self._replace_the_rest()
-            moving.query("CREATE SNAPSHOT")
             self.rounds += 1
         system.query(f"ALTER DATABASE {NAME} REMOVE OPTION txLogEnrichment")
-        self._db.query("CREATE SNAPSHOT")
 
     def measure(self) -> list[Sample]:
         """Let the cluster come to rest, and sample it."""
         ended = datetime.now(UTC)
-        self._control.db.query("CREATE SNAPSHOT")  # as the cycle did, so that starts replay no log
+        self._control.cause_checkpoint()  # or its starts would replay an ever longer log
         eventually(lambda: self._oldest_backup_file() > ended, "old backups and logs expire", 600)
         time.sleep(REST_SECONDS)
         held = [*sample(self._deployment), self._sample_backups()]
