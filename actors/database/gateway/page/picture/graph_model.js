@@ -32,6 +32,7 @@ export const LINKS_MAX = 100_000;
  * @property {import("../graph/statements.js").Statement[]} [statements] what it has run
  * @property {string} [layout] the automatic layout from this step on; the nodes are arranged anew
  * @property {number} [missing] how many nodes of the saved picture that it opens were not found
+ * @property {() => void} [onUndo] restores the controls that the step has changed
  * @property {any} [expansion] whose neighbours it has fetched, and how many
  * @property {any} [paths] what it has found out about the paths that it adds
  */
