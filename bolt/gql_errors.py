@@ -150,7 +150,7 @@ _OF_MESSAGE: Final = [
         # Dates and times, built from a text or from a map of fields.
         ("SyntaxError", "Text cannot be parsed", "22007", ""),
         ("SyntaxError", f"{_FIELD}|Unknown time zone|Invalid time of day", "22000", ""),
-        ("ArgumentError", f"{_FIELD}|A part of a second|A time zone offset", "22007", ""),
+        ("ArgumentError", f"{_FIELD}|A fraction of a second|A time zone offset", "22007", ""),
         ("ArgumentError", r"Invalid input for function `duration.*: unknown field", "22G0I", ""),
         ("ArgumentError", r"Invalid input for function `point\(.*expected a", "22G03", "22N27"),
         ("ArgumentError", r"Invalid input for function `point\(", "22000", "22N19"),
