@@ -80,7 +80,7 @@ class PairSearch:
                 (before, first), (after, last) = ahead.way_back(left), back.way_back(right)
                 return PathRef((*before[::-1], *after), (*first[::-1], relationship, *last))
             work += near.network.work
-            if (length := length + 1) >= _DEEP_STEPS:
+            if (length := length + 1) >= _DEEP_STEPS and length != self._length_max:
                 tree = self._complete(backwards, target if backwards else source, work)
                 if tree is not None:
                     return tree

@@ -154,6 +154,16 @@ def test_a_short_path_to_a_hub_is_found_without_following_the_steps_of_the_hub()
     assert network.reversed().work == 0
 
 
+def test_a_search_that_has_reached_its_length_limit_does_not_copy_the_graph(monkeypatch):
+    graph = Graph()
+    ((source, target),) = graph.column(
+        f"CREATE (a){'-[:A]->()' * 6}-[:A]->(b) RETURN [id(a), id(b)]"
+    )
+    network = StoredNetwork(graph.root, Budget(QueryLimits()), WAYS[0])
+    monkeypatch.setattr(StoredNetwork, "compact", lambda *_: pytest.fail("it asked for a copy"))
+    assert PairSearch(network, network.reversed(), 6).path(source, target) is None
+
+
 def test_cheapest_paths_cost_what_networkx_says(cases):
     for rng, network, steps in cases:
         peer = nx.empty_graph(steps, nx.MultiDiGraph)
