@@ -43,7 +43,8 @@ _READ_OPERATOR_STEPS = 64
 _OPERATOR_STEPS: dict[type, int] = {
     **dict.fromkeys((p.Argument, p.Prune, p.RowOrder), 0),
     p.Create: 256,
-    **dict.fromkeys((p.VariableExpand, p.ShortestPath, p.ExpandEnds), 512),
+    **dict.fromkeys((p.VariableExpand, p.ExpandEnds), 512),
+    p.ShortestPath: 1_024,  # the operator runs the same search, and gains only on wide frontiers
     **dict.fromkeys((p.Merge, p.Update), 768),
     p.Delete: 1_024,
 }
