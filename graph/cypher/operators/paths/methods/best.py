@@ -75,7 +75,7 @@ class BestPathsOperator(PathMethodOperator):
         if self.plan.partner is not None:
             chunk = rows_with_nodes(execution, chunk, [self.plan.partner[0].name])
             return self.by_groups(execution, chunk, np.arange(chunk.length), self._best_of_pairs)
-        # SKIP has no part in this choice, so that all pages see the paths in the same order.
+        # SKIP has no part in this choice, so that pages of one size normally share their order.
         size = None if self.page_size is None else self.page_size.value(execution.context)
         if type(size) is int and size >= _LARGE_PAGE:
             listed = self.listed_if_few(execution, chunk, _LISTED_PER_RANKED * size)
