@@ -136,7 +136,7 @@ def success_prefix(metadata: dict[str, Any], last_key: str, dialect: Dialect) ->
 
 
 def encode_request(tag: RequestTag, *fields: bytes, then: bytes = b"") -> bytes:
-    """A client's request, framed and followed by ``then``; ``fields`` are packed already."""
+    """Frame a request from its encoded ``fields``, and append the framed message ``then``."""
     return b"".join([*framed_pieces([bytes((0xB0 + len(fields), tag)), *fields]), then])
 
 

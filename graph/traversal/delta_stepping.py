@@ -48,7 +48,7 @@ def delta_stepping(
             parts.append(ends.take(best))
             before.put(parts[-1], waiting.take(places.take(better.take(best))))
         waiting = np.concatenate(parts)
-        marks.put(waiting, numbers := np.arange(len(waiting)))  # one number stays for each node
+        marks.put(waiting, numbers := np.arange(len(waiting)))  # deduplicate without sorting
         waiting = waiting.compress(marks.take(waiting) == numbers)
         if targets is not None:
             cost_max = min(cost_max, costs.take(targets).max(initial=0.0))

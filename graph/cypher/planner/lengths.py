@@ -20,7 +20,8 @@ def has_many_paths(listing: p.Plan, runs: float) -> bool:
     repeated = [step for step in steps if isinstance(step, (p.Repeat, p.VariableExpand))]
     if not any(step.rows >= _PATHS_MIN * max(step.input.rows, 1.0) for step in repeated):
         return False
-    # Later steps are counted without a split, unless they must avoid the paths' relationships.
+    # Joins after a variable-length expansion can be counted without unrolling it. Their rows
+    # matter here only if relationship uniqueness makes them depend on each path.
     lists = frozenset[str]().union(*map(bound_by, repeated))
     tied = any(isinstance(step, p.Expand) and lists & {*step.distinct_from} for step in steps)
     return runs * max(step.rows for step in (steps if tied else repeated)) >= _ROWS_MIN

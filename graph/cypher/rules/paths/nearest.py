@@ -136,7 +136,10 @@ def nearest_meetings(
 
 
 def first_passing_path(step: p.VariableExpand, readers: Sequence[p.Plan]) -> p.ShortestPath | None:
-    """Below LIMIT 1, try only one shortest path to each end, if conditions read only the ends."""
+    """Replace an expansion that feeds LIMIT 1 by a search for one shortest path per end node.
+
+    This is valid only if the filters in between read the end nodes, and not the path.
+    """
     passed, limit = until_consumer(readers)
     if not isinstance(limit, p.Limit) or (limit.limit, limit.skip) != (s.Literal(1), None):
         return None
