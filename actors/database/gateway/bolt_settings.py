@@ -36,12 +36,12 @@ class BoltSettings:
     # The number of gateway processes that share a server's Bolt port. The kernel distributes
     # connections among them, unless ``dealt`` is set.
     processes: int = 1
-    # The limit on the clients of one process, in all and from one address.
+    # The maximum number of client connections per gateway process: in total, and per address.
     connections_max: int = limits.CONNECTIONS_MAX
     connections_per_address_max: int = limits.CONNECTIONS_PER_ADDRESS_MAX
     # The timeout for a client that is idle or does not read its results.
     idle_seconds_max: float = limits.IDLE_SECONDS_MAX
-    # Web sites whose pages may connect (WebSocket), besides this machine's own; "*": all.
+    # The web origins that may open a WebSocket, besides this machine's own. "*" allows all.
     origins: tuple[str, ...] = ()
     # Whether clients must log in, and who the first administrator is.
     authentication: AuthenticationSettings = NO_AUTHENTICATION
@@ -57,7 +57,10 @@ class BoltSettings:
 
     @property
     def has_dealer(self) -> bool:
-        """Whether the first process distributes connections. Release 0.4.0 passes no secret."""
+        """Whether the first process distributes connections among the gateway processes.
+
+        This needs the shared secret, which a launcher of release 0.4.0 does not pass.
+        """
         return self.dealt and bool(self.secret)
 
 

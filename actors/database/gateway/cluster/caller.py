@@ -35,7 +35,8 @@ class Caller:
     """Sends requests to servers for one client, or for the gateway, which has all rights.
 
     The methods raise what those of ``Delivery`` raise, and ``GraphError`` if a server refuses. A
-    request that names no database is about ``database``, which is empty for the user's home one.
+    request that names no database uses ``database``; an empty string means the user's home
+    database.
 
     Requests go to the group of ``router``, which is the first one unless ``in_group`` has made the
     caller. The methods whose names end in ``_about`` go to the group of a database instead.
@@ -47,24 +48,27 @@ class Caller:
         self.group = router.group
         self.view = router.view
         self.client = client or Client(login=CLUSTER)
-        self.written_index = 0  # the number of the last write's bookmark
+        self.written_index = 0  # the bookmark of the last write, as an integer
         self._delivery = router.delivery
 
     def in_group(self, group: int) -> Caller:
-        """A caller for the same client that asks the servers of another group."""
+        """Return a caller for the same client that sends its requests to ``group``."""
         return Caller(self.router.in_group(group), self.client, self.database)
 
     def as_cluster(self, group: int) -> Caller:
-        """A caller that asks a group with the gateway's own rights."""
+        """Return a caller for ``group`` that has the gateway's rights instead of the client's."""
         return Caller(self.router.in_group(group))
 
     def groups(self) -> list[int]:
-        """The first group, and all others of which a server is in reach."""
+        """The numbers of the first group and of all other groups with a reachable server."""
         routers = self.router.routers
         return [group for group in sorted(routers) if not group or routers[group].view.servers]
 
     def in_any_group(self) -> Caller:
-        """A caller for shared state, such as users, in the lowest-numbered group that serves."""
+        """Return a caller for the lowest-numbered group that is serving.
+
+        Use it to read state that all groups share, such as users.
+        """
         return self.in_group(self.router.locator.by_health()[0].group)
 
     def own_or_member(self) -> int:
@@ -88,7 +92,7 @@ class Caller:
         return await self._written(request, answer.reply)
 
     async def write_about(self, database: str, request: Request) -> Reply:
-        """Like ``write``, in a database's group, even if the database moves meanwhile."""
+        """Like ``write``, but in the group that holds ``database``, following redirects."""
 
         def send(delivery: Delivery) -> Steps[Reply]:
             return (yield from delivery.write(self.client, request)).reply
@@ -97,7 +101,7 @@ class Caller:
         return await self._written(request, await self._follow(database, request, send))
 
     async def _written(self, request: Request, reply: Reply) -> Reply:
-        self._delivery.database_names.clear()  # the request may have changed what a name means
+        self._delivery.database_names.clear()  # a name may now refer to another database
         self.written_index = _checked(reply).index + request.group * INDEXES_PER_GROUP
         if reply.head and isinstance(request, SHARED_CHANGES):
             await publish(self, reply.head)
@@ -105,7 +109,7 @@ class Caller:
         return reply
 
     async def read_about(self, database: str, request: StateRequest) -> Any:
-        """Like ``read``, in a database's group, even if the database moves meanwhile."""
+        """Like ``read``, but in the group that holds ``database``, following redirects."""
 
         def send(delivery: Delivery) -> Steps[Reply]:
             return (yield from delivery.read(self.client, request)).reply
@@ -143,8 +147,8 @@ class Caller:
     async def settle(self, request: Settle) -> Reply:
         """Ask the leader of the caller's database for the outcome of a transaction.
 
-        ``request.since`` is the number of a bookmark. It is ignored if the bookmark comes from
-        another group, because it says nothing about this group's log.
+        ``request.since`` is a bookmark in its integer form. It is ignored if the bookmark comes
+        from another group, because it says nothing about this group's log.
         """
         group, since = place_of(request.since)
 
@@ -155,7 +159,7 @@ class Caller:
         return await self._follow(self.database, request, send)
 
     async def routing_table(self, database: str) -> dict[str, Any]:
-        """Build the routing table that drivers keep under the name ``database``."""
+        """Build the routing table for ``database``, which drivers cache under that name."""
         delivery = await self.router.run(self.router.locator.locate(self.client, database))
         return await self.router.run(delivery.routing_table(database))
 

@@ -1,4 +1,4 @@
-"""The context of a request at a gateway: which connection asks, and who is logged on there."""
+"""A gateway's record of a client connection, and of the user who is logged on there."""
 
 from __future__ import annotations
 
@@ -52,24 +52,25 @@ class Client:
 
     number: int = 0  # names the connection in requests; 0 stands for the gateway itself
     login: Login = NOBODY
-    impersonated: str = ""  # the user as whom its newest transaction or ROUTE runs
+    impersonated: str = ""  # the user that the latest transaction or ROUTE impersonates
     database: str = ""  # set by USE DATABASE, for transactions that name no database
     address: str = ""  # host:port; empty for a Unix socket
-    routed: bool = False  # its driver has a routing table, and so can turn to another gateway
+    routed: bool = False  # the driver has a routing table, so it can fail over
     metadata: bytes = b""  # the newest transaction's metadata, as a PackStream map
-    gateway_address: str = ""  # host:port at which it has reached the gateway
+    gateway_address: str = ""  # the host:port to which the client has connected
     connector: str = "bolt"  # or "http", for the Query API
     agent: str = ""  # the driver's user agent
     connected: float = 0.0  # seconds since 1970
     # The id of the reader process that most recently got a request of this client (``readers.py``).
     reader: int = 0
-    system_group: int = 0  # N, while its newest transaction or ROUTE names ``system@N``
+    system_group: int = 0  # N if the latest transaction or ROUTE names the database ``system@N``
     transport: WriteTransport | None = None
 
     def act_as(self, impersonated: str | None, now: float) -> None:
-        """Begin a transaction or ROUTE, as another user if one is named. Servers check that right.
+        """Set the user to impersonate, if any, at the start of a transaction or ROUTE.
 
-        Raises ``GraphError`` if the client's token has expired.
+        The servers check the right to impersonate. Raises ``GraphError`` if the client's token has
+        expired.
         """
         self.impersonated = impersonated or ""
         if self.login.token_user is not None and now >= self.login.expires:
@@ -85,7 +86,7 @@ class Client:
 
 
 def addresses_of(clients: dict[int, Client]) -> dict[int, str]:
-    """The addresses of clients by their numbers, as gateways of all versions exchange them."""
+    """Map client numbers to addresses. Gateways of all versions understand this form."""
     return {number: client.address for number, client in clients.copy().items()}
 
 

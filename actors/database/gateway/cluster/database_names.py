@@ -20,18 +20,18 @@ NAMES_MAX: Final = 4_096
 
 
 class DatabaseNames:
-    """The newest answers of servers, by a key that says who asked for which name."""
+    """Caches the database names that servers have resolved, keyed by user and requested name."""
 
     def __init__(self) -> None:
         self._answers: dict[Hashable, tuple[str, float]] = {}  # the oldest first
 
     def fresh(self, key: Hashable, now: float) -> str:
-        """The remembered name if it is recent; otherwise empty."""
+        """Return the cached name, or "" if it is missing or has expired."""
         name, until = self._answers.get(key, ("", 0.0))
         return name if now < until else ""
 
     def last(self, key: Hashable) -> str:
-        """The remembered name however old it is, for times when no server answers."""
+        """Return the cached name even if it has expired, for use when no server answers."""
         return self._answers.get(key, ("", 0.0))[0]
 
     def remember(self, key: Hashable, name: str, now: float) -> None:

@@ -13,8 +13,8 @@ The gateway's retries therefore never apply a write twice, and a write that may 
 never reported as failed. A statement is not sent again if it was terminated, or if two servers have
 died while running it (``suspects.py``).
 
-A request has one deadline. The time spent on waiting for a leader is taken from what the next
-server may use. A server answers or refuses, and never passes a request on.
+A request has one deadline. Time spent waiting for a leader reduces the time that is left for
+execution. A server answers or refuses, and never passes a request on.
 """
 
 from __future__ import annotations
@@ -86,8 +86,8 @@ class ServerReply(Struct, gc=False):
 class Delivery:
     """Delivers the requests of one gateway to one group, each on behalf of a ``Client``.
 
-    ``replication_timeout_s`` limits the wait for a leader, and is the time that an answer may take
-    beyond the request's own time limit.
+    ``replication_timeout_s`` limits the wait for a leader, and is also the grace period for a reply
+    after the request's own timeout.
     """
 
     def __init__(
@@ -122,7 +122,7 @@ class Delivery:
         return next(self._ids)
 
     def check_open(self) -> None:
-        """Raise ``NotLeader`` if the gateway is about to end."""
+        """Raise ``NotLeader`` if the gateway is shutting down."""
         if self.view.leaving:
             raise NotLeader(error_texts.LEAVING)
 
@@ -245,7 +245,7 @@ class Delivery:
     def offer(
         self, client: Client, request: Begin | Backup | ReadPart
     ) -> Steps[ServerReply | None]:
-        """Have a reader of this machine answer a read; return None if a server must do so.
+        """Offer a read to a local reader process; return None if a server must run it instead.
 
         Raises ``NotLeader`` or ``GraphError`` if readers have died while running its statement.
         """
@@ -400,7 +400,7 @@ class Delivery:
         finally:
             self._release(request)
 
-    # ----------------------------------------------------------------- one sending
+    # --- single attempts
 
     def _admit(self, request: Request) -> float:
         """Give a request its id, and return the deadline of its answer. Raises ``Overloaded``."""
@@ -437,7 +437,7 @@ class Delivery:
         return True
 
     def _in_group(self, text: str) -> str:
-        """An error's text, which names this group if the cluster has several."""
+        """Prefix an error message with this group's number, if the cluster has several groups."""
         return error_texts.in_group(self.group, text) if self.locator.has_groups else text
 
     def _silence(self, server: int, term: int) -> str:
@@ -646,7 +646,10 @@ class Delivery:
 
 
 def _is_answered(reply: Reply) -> bool:
-    """Whether a reply is final; if not, another leader is asked. Raises ``Overloaded``."""
+    """Whether a reply is final, so that the request need not be sent again.
+
+    Raises ``Overloaded`` if the server has reported overload.
+    """
     if reply.status in ANSWERS:
         return True
     if reply.status is Status.OVERLOADED:

@@ -1,7 +1,7 @@
 """The texts of the errors that a gateway reports itself, when no server has answered.
 
-Each text says whether the thing was done, was not done, or is unknown. It names only a cause that
-the gateway has observed: a server that is silent may be lost, cut off or busy.
+Each text says whether the request took effect, had no effect, or has an unknown outcome. It names
+only a cause that the gateway has observed: a server that is silent may be lost, cut off or busy.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Asks groups for their status with short timeouts, so that a failing group delays no statement."""
+"""Status queries to groups. Their timeouts are short, so a failing group delays no statement."""
 
 from __future__ import annotations
 

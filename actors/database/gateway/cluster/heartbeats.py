@@ -54,7 +54,7 @@ class Heartbeats:
     def __init__(self, router: Router) -> None:
         self._first = router
         self._sent: dict[Server, _LastHeartbeat] = {}
-        self._fetched_version = 0  # the newest catalog that was requested in this interval
+        self._fetched_version = 0  # the newest catalog version requested in this interval
 
     async def run(self) -> None:
         """Send heartbeats until the task is cancelled."""

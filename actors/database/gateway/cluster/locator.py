@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Locator"]
 
-# Each hint takes some 200 bytes. The oldest is forgotten first.
+# The capacity of the cache of hints. Each takes about 200 bytes; the oldest is evicted first.
 HINTS_MAX: Final = 65_536
 # The retry limit and the delay between retries while a database moves between two groups.
 REDIRECTS_MAX: Final = 400
@@ -54,7 +54,7 @@ class Locator:
     def __init__(self, delivery_of: Callable[[int], Delivery]) -> None:
         self.delivery_of = delivery_of
         self.deliveries: dict[int, Delivery] = {}  # by group
-        self.catalog = NO_GROUPS  # the newest one that this gateway has seen
+        self.catalog = NO_GROUPS  # the newest catalog that this gateway has seen
         self.first_new_group = 1  # groups from this number on were created while the gateway ran
         self.has_groups = False  # whether more than one group is known
         self.request_ids = itertools.count(1)  # transaction names are derived from these ids
@@ -91,7 +91,10 @@ class Locator:
         return sorted(present, key=lambda one: (not one.view.is_serving, one.group))
 
     def locate(self, client: Client, name: str, *, anew: bool = False) -> Steps[Delivery]:
-        """The delivery of the group that probably has a database; "" is the home database."""
+        """Return the ``Delivery`` for the group that probably holds the database ``name``.
+
+        An empty name means the user's home database. ``anew`` bypasses the cached hint.
+        """
         if not self.has_groups or name == SYSTEM_DATABASE:
             return self.deliveries[client.system_group]
         hint, version = self._hints.get(_key(client, name), (FIRST_GROUP, -1))

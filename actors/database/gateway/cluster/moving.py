@@ -49,7 +49,7 @@ STEP_SECONDS = 15.0
 # How long a step is retried while a group postpones it, for example for lack of memory.
 OBSTACLE_SECONDS = 60.0
 _PAUSE_SECONDS: Final = 0.02
-# The number of attempts before a move is given up. Each continues where the last one was.
+# The number of attempts before a move is given up. Each resumes where the previous one stopped.
 _ATTEMPTS: Final = 4
 # How long the driver retries freezing the source database (blocking its writes). After that, it
 # copies the new writes before it tries again.
@@ -150,7 +150,10 @@ class MoveDriver:
         await self._step(move.source, Advance(move, MoveStage.LEFT))
 
     async def _copy(self, target: MoveAnswer) -> bytes:
-        """Copy blocks in rounds, freezing the database for the last; return its top block."""
+        """Copy the database's blocks to the target in rounds, and return its top block.
+
+        Each round copies what has changed meanwhile. Writes are blocked for the last round.
+        """
         known = target.data
         move, pieces, rounds = self._move, count(), Rounds(self._clock())
         copy = self._caller.view.key ^ self._caller.router.delivery.new_id()

@@ -1,4 +1,4 @@
-"""Carries the shared state from the first group to the others, and the catalog to the hosts.
+"""Replicates the first group's shared state to other groups, and its catalog to the hosts.
 
 Each step may be repeated, and any number of gateways may perform the same step concurrently
 (``groups/DESIGN.md``).
@@ -67,13 +67,13 @@ async def read_catalog(caller: Caller) -> Catalog:
 
 
 async def change_groups(caller: Caller, change: GroupChange | GiveUpGroup | MoveChange) -> bool:
-    """Have the first group change the catalog, and return whether that was needed."""
+    """Have the first group change the catalog, and return whether the change had an effect."""
     request = requests.ChangeGroups(change=json.encode(change))
     return not (await caller.in_group(FIRST_GROUP).write(request)).body
 
 
 def patience_with(group: Caller, seconds: float = 0.0) -> float:
-    """The timeout for a group's answer: ``seconds``, less the time that it has had no leader."""
+    """The timeout for a group's answer: ``seconds`` minus the time that it has been leaderless."""
     seconds = seconds or AWAITED_SECONDS
     return max(seconds - group.view.leaderless_seconds, min(seconds, OTHER_SECONDS))
 
@@ -114,7 +114,7 @@ async def publish(caller: Caller, awaited: Collection[int] = (), seconds: float 
 
 
 async def _problem_of(work: Awaitable[object], seconds: float) -> str:
-    """Wait for some work in a group; return why it has failed, or an empty text."""
+    """Await ``work`` for up to ``seconds``; return the reason for its failure, or "" on success."""
     try:
         await asyncio.wait_for(work, seconds)
     except GraphError as error:
@@ -125,7 +125,7 @@ async def _problem_of(work: Awaitable[object], seconds: float) -> str:
 
 
 async def _bring_up(caller: Caller, group: int, wanted: Catalog) -> GroupStatus:
-    """Return once a group has committed the shared state of this catalog, or a later one."""
+    """Copy the shared state to ``group`` until it has at least the catalog version ``wanted``."""
     first, target = caller.as_cluster(FIRST_GROUP), caller.as_cluster(group)
     while (has := (status := await read_status(target)).catalog).version < wanted.version:
         # A recovery changes the cluster id and reuses version numbers, so versions are comparable
@@ -151,7 +151,10 @@ async def tell_host(caller: Caller, host: int, catalog: Catalog) -> bool:
 
 
 async def keep_publishing(caller: Caller, has_groups: Callable[[], bool] = lambda: True) -> None:
-    """Complete unfinished publishing whenever this gateway's server leads the first group."""
+    """Keep sending the shared state to lagging groups, and the catalog to lagging hosts.
+
+    This loop is active only while the gateway's server leads the first group.
+    """
     view = caller.view
     # For each host: its server's incarnation, and the catalog layout that the server has stored.
     told: dict[int, object] = {}

@@ -50,7 +50,7 @@ class ReaderChannel(Protocol):
 
 @dataclass(slots=True, eq=False, kw_only=True)
 class ReaderPlace(Server):
-    """One reader, and this gateway's load on it. ``introduction`` is that of its server."""
+    """A reader process, and this gateway's load on it. ``introduction`` describes its server."""
 
     id: int
     endpoints: tuple[str, ...]
@@ -65,7 +65,7 @@ class ReaderPlace(Server):
 
 
 class Readers(dict[int, ReaderPlace]):
-    """The readers by their ids."""
+    """The reader processes that this gateway can use, keyed by their (negative) ids."""
 
     # After an explicit transaction had to move from a reader to the leader, this many later
     # transactions with the same first query and access mode start on the leader.
@@ -143,7 +143,7 @@ class Readers(dict[int, ReaderPlace]):
         return best if is_alone or (server and best.waiting <= server.waiting) else None
 
     def note_answer(self, statement: Statement, seconds: float) -> None:
-        """Record whether a statement is long, by its ``seconds`` in a query thread."""
+        """Classify a statement as long or short, from the ``seconds`` it ran in a query thread."""
         if seconds >= LONG_SECONDS:
             _remember(self._long, hash(statement.query), 1)
         elif self._long:

@@ -1,8 +1,8 @@
 """Collects the requests for one server, so that they travel in one message.
 
-The requests of one turn of the event loop leave at its end, so messages grow with the load.
-Requests are not held back to fill a batch, because the server would then be idle while the gateway
-and its clients work.
+All requests from one iteration of the event loop are sent at its end, so messages grow with the
+load. Requests are not held back to fill a batch, because the server would then be idle while the
+gateway and its clients work.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class RequestBatcher:
 
 
 def _messages(batch: list[Request]) -> Iterator[list[Request]]:
-    """Split requests into lists that fit into a message each. A larger one goes alone."""
+    """Split requests into lists that each fit into a message. An oversized one is sent alone."""
     piece: list[Request] = []
     size = 0
     for request in batch:

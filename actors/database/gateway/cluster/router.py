@@ -44,7 +44,7 @@ from rayft.actors.raft.ready import Role
 __all__ = ["Router"]
 
 T = TypeVar("T")
-# Takes the result of a step, or its error.
+# A callback that receives the result of a step, or its exception.
 Resume = Callable[[Any], None]
 # Connects to a server's reader process at the given endpoints. The last argument is a callback for
 # the end of the connection.
@@ -68,7 +68,7 @@ class Router:
     """Sends the requests of the gateway of server ``home`` to the servers of one group.
 
     ``send`` takes a message for a server, and raises if it cannot be sent. Without ``connect``,
-    no reader is asked. Only ``in_group`` passes ``first`` and ``group``.
+    reader processes are not used. Only ``in_group`` passes ``first`` and ``group``.
     """
 
     def __init__(
@@ -107,14 +107,14 @@ class Router:
         self.loop = loop
         self._outboxes: dict[Server, RequestBatcher] = {}
         self._attempts = itertools.count(1)
-        self._waiting: dict[int, _PendingRequest] = {}  # by the ids of the requests
+        self._waiting: dict[int, _PendingRequest] = {}  # keyed by request id
         self._pauses: dict[Resume, tuple[Sleep, asyncio.TimerHandle]] = {}
         # One timer serves all requests, since nearly all are answered long before their deadlines.
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf
 
     def in_group(self, group: int) -> Router:
-        """This gateway's router for a group. It is made when the group is first heard of."""
+        """Return this gateway's router for a group, creating it on first use."""
         return self.routers.get(group) or Router(
             self.view.home,
             self._send,
@@ -175,7 +175,7 @@ class Router:
             steps.close()
 
     def server_of(self, request: Request) -> int:
-        """The server or reader whose answer to a request is awaited; 0 if none has it."""
+        """The id of the server or reader at which ``request`` is pending, or 0 if there is none."""
         waiting = self._waiting.get(request.id)
         return 0 if waiting is None else waiting.ask.server
 
@@ -198,7 +198,7 @@ class Router:
         if self._connect and self.view.has_format(server_id, formats.READER_TRANSACTIONS):
             self.notify(WatchReaders(), server_id)
 
-    # ----------------------------------------------------------------- news
+    # --- incoming events
 
     def on_replies(self, replies: list[Reply]) -> None:
         """Pass each reply of a server's message to the step that waits for it."""
@@ -211,7 +211,10 @@ class Router:
             self._end(waiting, AnswerLost() if reply.status is _LOST else reply)
 
     def _is_notice(self, reply: Reply) -> bool:
-        """Handle a reply if it is a notice, which ends no step, and return whether it was one."""
+        """Handle ``reply`` if it is only a notification, and return whether it was one.
+
+        Notifications (ABORTED, READERS and RUNNING) do not complete a pending request.
+        """
         if reply.status is Status.ABORTED:
             self.delivery.open_transactions.discard(reply.id)
         elif reply.status is Status.READERS:
@@ -300,7 +303,7 @@ class Router:
                     self.loop.call_later(GRACE_SECONDS, self._end, waiting, ServerLost())
             self._wake_for_leader()
 
-    # ----------------------------------------------------------------- ends of steps
+    # --- completing steps
 
     def _end(self, waiting: _PendingRequest, result: Reply | Exception) -> None:
         identity = waiting.ask.request.id
@@ -312,12 +315,12 @@ class Router:
             waiting.resume(result)
 
     def fail(self, request: Request, error: Exception | None = None) -> None:
-        """End the wait for a request's answer with an error; by default with ``ServerLost``."""
+        """Fail a pending request with ``error``, which defaults to ``ServerLost``."""
         if waiting := self._waiting.get(request.id):
             self._end(waiting, error or ServerLost())
 
     def time_out(self, server: Server) -> None:
-        """End the wait for all answers of one server, as if their deadlines had passed."""
+        """Fail all requests that are pending at ``server`` with ``TimeoutError``."""
         for waiting in [one for one in self._waiting.values() if one.server is server]:
             self._end(waiting, TimeoutError())
 

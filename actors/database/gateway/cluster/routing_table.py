@@ -1,16 +1,17 @@
-"""The routing table that neo4j:// drivers ask for, made from live leadership.
+"""Builds routing tables for neo4j:// drivers from the current state of the cluster.
 
-A client that names no database has its home database, which the server knows. Drivers differ in
-whom they ask for the next table of such a database, when the present one is too old or its writer
-is lost. Each gets the answer with which it does not depend on the server in its URL alone:
+A client that names no database uses its home database. Drivers differ in where they refresh that
+database's table when it has expired or its writer is lost. The reply is adapted to each driver, so
+that the driver does not depend solely on the server in its URL:
 
-* Python's and JavaScript's look for routers in the table of *no* name, and keep a table under the
-  name in the reply (``db``). So the reply to them has no name. Python's then asks for a table in
-  each session, which naming the database avoids.
-* Go's remembers the name in the reply and asks that table's routers. Without a name it would ask
-  the server in the URL alone.
-* Java's always asks the server in the URL. So its table lasts, and lists all gateways for all
-  purposes: it loses one after the other, and needs a new table when it has none left.
+* The Python and JavaScript drivers look for routers in the table *without* a name, but cache a
+  table under the name in the reply (``db``). So their reply has no name. The Python driver then
+  requests a table in each session, unless the program names the database.
+* The Go driver remembers the name in the reply and asks that table's routers. Without a name it
+  would ask the server in the URL alone.
+* The Java driver always asks the server in the URL. So its table has a long lifetime, and lists all
+  gateways in all roles. The driver drops failed gateways one by one, and needs a new table when
+  none is left.
 
 With a database's name in the request, all four ask the routers that they know.
 """
@@ -77,7 +78,7 @@ def _serves(view: ClusterView, server: int) -> bool:
 
 
 def home_routing_table(table: dict[str, Any], hello: Mapping[str, Any]) -> dict[str, Any]:
-    """Adapt a routing table to a client that named no database, by the driver in ``hello``."""
+    """Adapt the home database's routing table to the driver that ``hello`` identifies."""
     driver = _driver(hello)
     if driver in ("neo4j-python", "neo4j-javascript"):
         del table["db"]

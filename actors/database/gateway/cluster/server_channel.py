@@ -1,8 +1,8 @@
 """A gateway's link to one server: a socket channel while one is open, Ray calls otherwise.
 
-The gateway always is the end that connects (``actors/database/rpc/channels.py`` is the other one),
-so it listens nowhere but for clients. Its end lives in the gateway's event loop: replies are handed
-to the router in the turn of the loop in which they arrive.
+The gateway always opens the connection, so it listens only for clients. The server's end is in
+``actors/database/rpc/channels.py``. The gateway's end runs in its event loop, and passes replies to
+the router as soon as they arrive.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ class _ChannelProtocol(asyncio.Protocol):
             self._transport.abort()
 
     def _shake_hands(self, data: bytes) -> bytes:
-        """Complete the handshake if its answer is whole, and return the bytes that follow it."""
+        """Finish the handshake once the server's whole answer is there; return surplus bytes."""
         self._answer += data
         answer, rest = self._answer[:ANSWER_BYTES], self._answer[ANSWER_BYTES:]
         if len(answer) == ANSWER_BYTES:
@@ -125,10 +125,11 @@ class ServerChannel:
     """Sends a gateway's requests to one server, and reconnects. It belongs to one event loop.
 
     Args:
-        key: the gateway's.
+        key: identifies this gateway to the server.
         server: the incarnation of the server at the other end.
-        stream: higher than that of an earlier channel to the same incarnation.
-        replied: takes messages of replies.
+        stream: the stream number, which must exceed that of any earlier channel to the same
+            incarnation.
+        replied: is called with each encoded batch of replies.
         found_local: is called when the server turns out to run on this machine.
         dials: whether to open a channel. Otherwise Ray calls carry all messages.
     """

@@ -5,8 +5,8 @@ time, by the gateway or by a driver. But most statements that are running when a
 the cause. So a statement is sent again once. If a second server dies while running it, it fails
 with a code that drivers do not retry.
 
-A statement is known by its text and parameters, so a driver's own retry counts, too. It is cleared
-when a server has answered it.
+A statement is identified by its text and parameters, so a driver's own retry counts, too. It is
+cleared when a server has answered it.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["ReaderSuspects", "Suspects"]
 
-# Matches a gateway's limit on outstanding requests. The oldest entry is evicted first.
+# The capacity of the table of suspects, which equals a gateway's limit on outstanding requests. The
+# oldest entry is evicted first.
 SUSPECTS_MAX = 10_000
 # How long a statement stays suspect. This exceeds both the retry period of drivers (30 s) and the
 # default statement timeout.

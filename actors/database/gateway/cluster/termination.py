@@ -21,7 +21,8 @@ __all__ = ["IN_DOUBT", "NOWHERE", "stop_retries"]
 
 # A special server id: the statement still waits in the gateway, and has had no effect.
 NOWHERE = 0
-# The server of a write was lost, and it is not known yet whether the write was committed.
+# A special server id: the write's server was lost, and it is not known yet whether the write was
+# committed.
 IN_DOUBT = -1
 
 

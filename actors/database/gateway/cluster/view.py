@@ -25,7 +25,7 @@ class Server:
     """One incarnation of a server, and this gateway's load on it."""
 
     introduction: Introduction
-    waiting: int = 0  # requests of this gateway that it has not answered
+    waiting: int = 0  # the number of this gateway's requests that are pending at the server
     avoided_until: float = 0.0  # the server has refused a read, and gets no others until this time
     # Whether the server runs on the gateway's machine, and that machine has no spare processor for
     # a second busy server.
@@ -42,7 +42,7 @@ class ClusterView:
         self.home = home
         self.key = key  # identifies this gateway to servers and other gateways
         self.clock = clock
-        self.leaving = False  # this gateway is about to end, and begins nothing new
+        self.leaving = False  # the gateway is shutting down, and accepts no new work
         self.table_seconds = limits.ROUTING_TABLE_SECONDS  # the TTL of drivers' routing tables
         self.created_at = clock()
         self.is_dropped = False  # the group is gone, and its servers are ignored if they come back
@@ -63,7 +63,7 @@ class ClusterView:
         self.readers: frozenset[int] | None = None
         self.unheard: frozenset[int] = frozenset()  # members that do not answer the leader
         self._readers_term = self._unheard_term = 0
-        self._term_leader = 0  # the server that leads in ``term``, or led
+        self._term_leader = 0  # the leader of ``term``, even if it has since been lost
         self._lost_leader: Introduction | None = None  # the last leader that became unreachable
         self.lost_at: dict[int, float] = {}  # when each lost server was last heard of
         # The time, the kind, the server and the term of each recent event.
@@ -81,7 +81,7 @@ class ClusterView:
         view.table_seconds = self.table_seconds
         return view
 
-    # ----------------------------------------------------------------- news
+    # --- incoming events
 
     def meet(self, newcomer: Introduction) -> bool:
         """Record a server or gateway that has introduced itself, and return whether it is new."""
@@ -186,7 +186,7 @@ class ClusterView:
         if term >= self._unheard_term:
             self._unheard_term, self.unheard = term, frozenset(members)
 
-    # ----------------------------------------------------------------- questions
+    # --- queries
 
     @property
     def serving_leader(self) -> int:

@@ -1,9 +1,10 @@
-"""A gateway vouches for the server of its host while that server is stalled.
+"""Reports a stalled server as alive to its peers ("vouching"), so that it is not timed out.
 
 One call that holds the interpreter's lock, such as a sort or a user's function, stops all threads
-of a server, and so its heartbeats. The gateway is another process. It looks at the server's pulse
-(``rpc/pulse.py``) once in each heartbeat interval. If the pulse is late and the process runs, it
-tells the other servers, which then do not time the server out (``raft/stalls.py``).
+of a server, and so its heartbeats. The gateway is another process. It checks the server's liveness
+record, or pulse, (``rpc/pulse.py``) once in each heartbeat interval. If the pulse is late and the
+process runs, it tells the other servers, which then do not time the server out
+(``raft/stalls.py``).
 
 Nobody vouches for a server that is dead or stopped, or for longer than ``STALL_SECONDS_MAX``. If
 the host is cut off or loses power, the gateway's messages are lost like the server's own.

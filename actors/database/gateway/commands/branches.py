@@ -1,4 +1,7 @@
-"""Commands about branches and the past. The gateway resolves parameters, and the leader decides."""
+"""Commands for branches and time travel.
+
+The gateway only resolves parameters. The leader validates and applies each change.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,7 @@ _LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
 
 
 def _parent(context: CommandContext, parent: c.Text | None) -> str:
-    """The parent that a command names; empty if it names none."""
+    """Resolve the name of the parent database in a command; return "" if it is omitted."""
     name = "" if parent is None else name_of(context, parent)
     if parent is not None and not name:
         raise changes.refused("The name of a database cannot be empty")

@@ -21,7 +21,10 @@ class ConnectedClient(NamedTuple):
 
 
 async def call_actor(process: Introduction, method: str, *arguments: Any) -> Any:
-    """Call a method of a server or gateway; None if it is gone, silent or too old."""
+    """Call a method of a server's or gateway's Ray actor, and return the result.
+
+    Returns None if the actor is dead, times out, or runs a release that lacks the method.
+    """
     try:
         call = getattr(process.handle, method).remote(*arguments)
         return await asyncio.wait_for(call, limits.INFORMATION_SECONDS_MAX)
@@ -38,7 +41,7 @@ async def client_addresses(caller: Caller, gateway: Introduction) -> dict[int, s
 
 
 async def all_clients(caller: Caller) -> dict[tuple[int, int], ConnectedClient]:
-    """Fetch all gateways' clients, by the gateway's key and the connection's number."""
+    """Fetch the clients of all gateways, keyed by (gateway key, connection number)."""
     found: dict[tuple[int, int], ConnectedClient] = {}
 
     async def metadata_at(gateway: Introduction) -> dict[int, bytes]:

@@ -29,7 +29,7 @@ _NOT_FOUND: Final = "No connection found with this id"
 
 
 async def _visible(context: CommandContext) -> dict[str, _Connection]:
-    """The client connections that the command's user may see, by their ids."""
+    """The client connections that the command's user may see, keyed by connection id."""
     caller = context.caller
     only_of = await own_name_unless_administrator(context)
     others = [
@@ -46,7 +46,7 @@ async def _visible(context: CommandContext) -> dict[str, _Connection]:
 
 
 def _is_own(row: dict[str, Any], name: str, client: Client) -> bool:
-    """Whether a connection is of a client's user, and not of an earlier user with that name."""
+    """Whether a connection belongs to the client's user, and not to a former user of that name."""
     login = client.login.number
     # Older servers do not report the login.
     is_same = bool(client.impersonated) or row.get("login", login) == login

@@ -23,7 +23,7 @@ __all__ = ["CommandContext"]
 
 @dataclass
 class CommandContext:
-    """One execution of a command: ``caller`` asks the servers in the client's name."""
+    """The state of one command execution. ``caller`` sends requests on the client's behalf."""
 
     caller: Caller
     step: Execute

@@ -19,7 +19,10 @@ _ROTATING_AGENTS: Final = ("rayft", "neo4j-java/")
 
 
 async def resolved(context: CommandContext, name: str) -> str:
-    """The real name of a database, or of the home database for "". Raises ``RequestFailed``."""
+    """Resolve an alias, or "" for the home database, to the database's real name.
+
+    Raises ``RequestFailed``.
+    """
     router = context.caller.router
     return await router.run(real_name(router.delivery, context.caller.client, name))
 

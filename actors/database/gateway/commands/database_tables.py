@@ -1,6 +1,6 @@
 """The rows of SHOW DATABASES and SHOW ALIASES.
 
-A gateway has no directory of its own, and asks a server for each of these commands. Tools for Neo4j
+A gateway stores no list of databases, and asks a server for each of these commands. Tools for Neo4j
 also expect a database ``system``, which has no graph.
 """
 
@@ -161,13 +161,13 @@ def database_rows(
 
 
 def _details(record: DatabaseRecord, listing: DatabaseListing) -> list[Any]:
-    """The last columns, which are the same for all servers."""
+    """The trailing columns of SHOW DATABASES, which are the same for all servers."""
     language = f"CYPHER {record.language}" if record.language else None
     return [None, None, _created(record), *[None] * 5, language, _options(record, listing)]
 
 
 def _places(caller: Caller) -> dict[int, list[Any]]:
-    """The address, role and writer columns of each server that has, or will get, a group's data."""
+    """Map each server that has, or will get, the group's data to its ``_place`` columns."""
     view = caller.view
     known = {*view.servers, *view.silent()}
     if not caller.router.locator.has_groups:
@@ -217,7 +217,10 @@ async def _show(context: CommandContext, action: c.ShowDatabases) -> Table:
 
 
 def _only_name(context: CommandContext) -> list[str] | None:
-    """The only name that the command's WHERE can match, so that no other rows are built."""
+    """Return ``[name]`` if WHERE restricts the listing to one database name, and else None.
+
+    The caller can then skip building the rows of all other databases.
+    """
     selection = context.step.command.selection
     if selection is None or selection.order is not None:
         return None

@@ -1,6 +1,7 @@
 """Commands that create, alter and drop databases and aliases, and the steps of a restore.
 
-The gateway resolves parameters and checks options. The leader decides (``databases/changes.py``).
+The gateway resolves parameters and checks options. The leader validates and applies the change
+(``databases/changes.py``).
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from rayft.graph.storage.cdc.change_log import OFF
 __all__ = ["FUNCTIONS", "apply_change", "change_log", "if_taken", "name_of", "request_for"]
 
 _PACKER = Packer()
-# No name or alias is longer, and no server is sent a longer text.
+# Names are truncated to this length before they are sent to a server. No valid name is longer.
 _NAME_CHARS_MAX: Final = 256
 
 
@@ -171,7 +172,7 @@ async def _alter(context: CommandContext, action: c.AlterDatabase) -> Table | No
     understand.
     """
     name, options = name_of(context, action.name).lower(), _options(context, action.options)
-    if not name:  # a request would take an empty name for the home database
+    if not name:  # in a request, an empty name would mean the home database
         raise not_found(name)
     if options.group is not None:
         raise changes.refused("To move a database, run: ALTER DATABASE name SET GROUP number")

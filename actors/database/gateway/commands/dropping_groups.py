@@ -1,4 +1,4 @@
-"""DROP GROUP: ends an empty group once its log is archived, or with FORCE gives up a lost one."""
+"""DROP GROUP: removes an empty group once its log is archived. FORCE abandons a lost group."""
 
 from __future__ import annotations
 

@@ -65,7 +65,7 @@ async def _erase(context: CommandContext, action: c.EraseDeletedData) -> Table:
 
 
 async def _erase_in_all_groups(first: Caller, only: str) -> list[Any]:
-    only = only.partition(SEPARATOR)[0].lower()  # a branch has its parent's blocks
+    only = only.partition(SEPARATOR)[0].lower()  # a branch shares its parent's blocks
     before, holders = await _places(first, only), []
     catalog = await read_catalog(first)
     for group in (one.number for one in catalog.groups):

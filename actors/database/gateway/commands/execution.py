@@ -1,4 +1,4 @@
-"""Executes a command: checks its rule, calls its function, and makes the reply of its rows."""
+"""Executes a gateway command: checks that it is allowed, calls its handler, builds the reply."""
 
 from __future__ import annotations
 
@@ -68,7 +68,8 @@ async def _no_effect(context: CommandContext, action: c.NoEffect) -> Table:
     return list(action.columns), [list(row) for row in action.rows]
 
 
-# Each function returns its rows, or None if it has changed users or settings.
+# The handler for each type of command. It returns a table, or None if it has changed users or
+# settings.
 FUNCTIONS: Final[Mapping[type, Callable[[CommandContext, Any], Awaitable[Table | None]]]] = {
     **servers.FUNCTIONS,
     **groups.FUNCTIONS,
@@ -191,7 +192,7 @@ async def _check_need(caller: Caller, rule: StatementRule) -> None:
 
 
 async def _table_parameters(context: CommandContext, action: QueryWithTables) -> dict[str, Any]:
-    """The rows of a query's SHOW clauses, as the parameters that the engine expects."""
+    """Fetch the rows for a query's SHOW clauses, which the engine receives as parameters."""
     default = await database_tables.default_language(context.caller)
     parameters = {}
     for what in sorted(action.tables):

@@ -1,4 +1,4 @@
-"""Commands that create and show groups, and what groups add to other commands."""
+"""CREATE GROUP and SHOW GROUPS, and the extra steps that other commands need with groups."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
 
 
 async def _space_of(group: Caller, status: GroupStatus | None) -> list[int | None]:
-    """The size of the leader's directory, and the group's free space; None without a leader."""
+    """The leader's disk usage and the group's free bytes; both are None without a leader."""
     with suppress(*FAILURES):
         request = requests.StorageInfo(database=SYSTEM_DATABASE)
         items = {

@@ -76,7 +76,7 @@ async def _privileges(context: CommandContext, action: c.ShowPrivilegesFor) -> T
 
 
 def _subject(held: HeldPrivilege) -> str:
-    """The subject of a row. Neo4j-style privileges are listed in Neo4j's syntax."""
+    """The column ``privilege`` of SHOW PRIVILEGES FOR. Neo4j's privileges use Neo4j's syntax."""
     privilege = held.privilege
     if privilege.action is not PrivilegeAction.MEMGRAPH:
         return privilege_text(held)

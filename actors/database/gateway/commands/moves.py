@@ -1,4 +1,4 @@
-"""Commands that move databases between groups. They queue moves, and wait for their ends."""
+"""Commands that move databases between groups. They queue the moves and wait for completion."""
 
 from __future__ import annotations
 

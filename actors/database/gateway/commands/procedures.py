@@ -1,4 +1,4 @@
-"""Procedures that a gateway answers, because only a gateway knows what they need.
+"""Procedures that run in the gateway, because they need information that only it has.
 
 ``actors/database/statements/rules.py`` has a rule for each. A call that stands alone, with
 parameters or literals as its arguments, is made directly. Any other statement with such calls is
@@ -179,7 +179,7 @@ async def _register(context: CommandContext, name: str, registration: bytes) -> 
 
 
 async def _client_counts(context: CommandContext) -> Rows:
-    """The number of clients of each server whose gateways answer."""
+    """Rows of server id and client count. Gateways that do not answer are left out."""
     gateways = list(context.caller.view.gateway_processes.values())
     answers = await asyncio.gather(*(client_addresses(context.caller, each) for each in gateways))
     counts: Counter[int] = Counter()

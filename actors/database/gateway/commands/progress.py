@@ -23,7 +23,7 @@ _BAR_CHARS = 10
 async def list_progress(
     context: CommandContext, job_id: str | None = None, _show_completed: bool | None = None
 ) -> list[list[Any]]:
-    """The rows of all running jobs, or of one. Raises ``GraphError`` if that one is missing."""
+    """List all running jobs, or only ``job_id``. Raises ``GraphError`` for an unknown id."""
     answers = await ask_all_groups(context.caller, requests.ShowTransactions)
     rows = [dict(zip(ROW, row, strict=False)) for rows in answers.values() for row in rows or ()]
     found = [

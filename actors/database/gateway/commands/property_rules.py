@@ -29,7 +29,10 @@ _NEGATED_TEXTS: Final = {"IS NULL": "{property} IS NOT NULL", "=": "{property} <
 
 
 async def stored_condition(context: CommandContext, action: ChangePrivileges) -> str:
-    """Evaluate and check the operand of a change's condition, if any. Raises ``GraphError``."""
+    """Evaluate and validate a privilege's property condition, and return its stored form.
+
+    Returns "" if the privilege has no condition. Raises ``GraphError``.
+    """
     if (written := action.condition) is None:
         return ""
     caller, view, what = context.caller, context.caller.view, "A privilege FOR a pattern"
@@ -47,7 +50,7 @@ async def stored_condition(context: CommandContext, action: ChangePrivileges) ->
         _, ((value,),) = await run_engine(context, lambda engine: (engine, engine.prepare(text)))
         _check(written.operator, value)
         operand = operand_of(value)
-    if len(operand) > 2 * _OPERAND_BYTES_MAX:  # two characters stand for a byte
+    if len(operand) > 2 * _OPERAND_BYTES_MAX:  # the encoding uses two characters per byte
         raise CypherArgumentError(
             f"The value in a privilege can have {_OPERAND_BYTES_MAX:,} bytes at most. Divide the"
             " list among several privileges, or compare with roles()."
@@ -73,7 +76,7 @@ def _check(operator: str, value: Any) -> None:
 
 
 def pattern_text(privilege: RolePrivilege) -> str:
-    """The pattern of a property-based privilege, from FOR on."""
+    """Format the ``FOR <pattern> WHERE <condition>`` part of a property-based privilege."""
     condition = PropertyCondition.decode(privilege.condition)
     name = f":{cypher_name(privilege.name)}" if privilege.name else ""
     pattern = f"(n{name})" if privilege.element == NODE else f"()-[n{name}]-()"

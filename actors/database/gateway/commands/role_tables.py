@@ -53,7 +53,7 @@ class _RoleListing:
 
 @dataclass(frozen=True, slots=True)
 class HeldPrivilege:
-    """A privilege with the name of its database, and who has it."""
+    """A privilege, the name of its database, and the role or user that holds it."""
 
     privilege: RolePrivilege
     graph: str
@@ -145,7 +145,7 @@ def of_users(listing: _RoleListing, names: list[str]) -> Iterator[HeldPrivilege]
 def _decoded(
     listing: _RoleListing, text: str, role: str | None, user: str | None
 ) -> Iterator[HeldPrivilege]:
-    """Yield encoded privileges, except those on databases that were dropped."""
+    """Decode and yield the privileges in ``text``, skipping those on dropped databases."""
     places = {EVERY_DATABASE: "*", HOME_DATABASE: "HOME"}
     privileges, label_sets = decode_privileges(text), dict[str, set[str]]()
     for privilege in privileges:
@@ -162,7 +162,7 @@ def _decoded(
 async def _table(
     context: CommandContext, held: Iterator[HeldPrivilege], form: str, *, for_users: bool
 ) -> Table:
-    """Make the rows in a thread, since there may be a hundred thousand."""
+    """Build the table of SHOW PRIVILEGES, in a thread because it may have 100,000 rows."""
     # NO_DEFAULT_DATABASE is a marker and not a privilege. It is listed only among the commands that
     # recreate a role.
     if form in ("", "REVOKE"):

@@ -28,9 +28,10 @@ async def ask_all(
     seconds: float = limits.INFORMATION_SECONDS_MAX,
     **fields: Any,
 ) -> dict[int, Any]:
-    """Send a request to a group's servers, and return each answer; None if silent or too old.
+    """Send a request to all servers of a group, and return the answers keyed by server id.
 
-    Raises ``GraphError`` if the client may not ask.
+    The answer is None if a server does not respond, or if its release lacks the request. Raises
+    ``GraphError`` if the client is not authorized.
     """
 
     async def ask(server: int) -> Any:
@@ -67,7 +68,10 @@ async def ask_all_groups(
 
 
 async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool = False) -> Table:
-    """Have the leader show or change the servers. Raises what ``Caller.administer`` raises."""
+    """Run SHOW SERVERS, or a change of membership or leadership, on the leader.
+
+    Raises the same errors as ``Caller.administer``.
+    """
     request = requests.Administer(query=str(checked(action)), with_notes=with_notes)
     try:
         async with changing_members(caller, checked(action)) as any_id:
@@ -130,7 +134,7 @@ async def _storage_info(context: CommandContext, action: c.ShowStorageInfo) -> T
 
 
 async def _free_memory(context: CommandContext, action: c.FreeMemory) -> Table:
-    """Execute FREE MEMORY on all servers but those that are down or too old to know it."""
+    """Execute FREE MEMORY on all servers, except those that are down or do not support it."""
     await ask_all_groups(context.caller, requests.FreeMemory, limits.ADMINISTRATION_SECONDS_MAX)
     return [], []
 

@@ -1,7 +1,8 @@
 """SHOW TRANSACTIONS, TERMINATE TRANSACTIONS and SHOW TRANSACTION OUTCOME, for the whole cluster.
 
-The servers know what runs (``execution/running_transactions.py``), and the gateways know for whom.
-All are asked at once, and one that is silent for a second is left out.
+The servers track the running transactions (``execution/running_transactions.py``), and the gateways
+track their clients. All are queried concurrently, and any that does not answer within a second is
+left out.
 """
 
 from __future__ import annotations
@@ -126,7 +127,7 @@ async def _join(
 
 
 def _ids(context: CommandContext, step: c.TransactionStep, row: dict[str, Any]) -> list[str | None]:
-    """The transaction ids that a clause names for one row of the clauses before it."""
+    """Evaluate the transaction ids of a SHOW or TERMINATE clause for one input row."""
     ids: list[Any] = []
     for given in step.ids:
         if isinstance(given, Variable):
@@ -244,7 +245,7 @@ async def _restricted_to(context: CommandContext) -> str | None:
     try:
         async with asyncio.timeout(limits.INFORMATION_SECONDS_MAX):
             return await own_name_unless_administrator(context)
-    except (NotDone, TimeoutError):  # no server says whether the user may do more
+    except (NotDone, TimeoutError):  # the user's rights are unknown, so assume the fewest
         return client.impersonated or client.login.name
 
 

@@ -28,7 +28,7 @@ async def own_user(context: CommandContext) -> Mapping[str, Any]:
 
 
 async def own_name_unless_administrator(context: CommandContext) -> str | None:
-    """The client's user name, to which it is restricted; None for an administrator."""
+    """Return the name of the client's user, or None if the client is an administrator."""
     client = context.caller.client
     if client.login.number == CLUSTER and not client.impersonated:
         return None

@@ -41,7 +41,10 @@ async def _change_users(context: CommandContext, action: c.Action) -> Table | No
 
 
 async def _apply(context: CommandContext, change: Change) -> Table | None:
-    """Make a change, now or at COMMIT. Returns a table without rows if it has no effect."""
+    """Change users or roles, now or at COMMIT.
+
+    Returns an empty table if the change has no effect, and otherwise None.
+    """
     has_effect = context.step.held is None or await _would_have_effect(context.caller, change)
 
     async def send() -> int:
@@ -55,7 +58,10 @@ async def _apply(context: CommandContext, change: Change) -> Table | None:
 
 
 async def _would_have_effect(caller: Caller, change: Change) -> bool:
-    """Ask the leader for a dry run, since a statement's summary is sent before its COMMIT."""
+    """Predict whether ``change`` will have an effect, by a dry run on the leader.
+
+    The prediction is needed because a statement's summary is sent before its COMMIT.
+    """
     if not caller.view.serving_leader or isinstance(change, changes.OwnPassword):
         return True
     packed = _PACKER.pack(change_record(change) | {"dry_run": True})
@@ -165,7 +171,7 @@ async def _hash(password: str) -> str:
 
 
 async def _check_old(caller: Caller, old: str, new: str) -> None:
-    """Raise ``GraphError`` unless ``old`` is the client's password, and ``new`` another one."""
+    """Raise ``GraphError`` unless ``old`` is the user's password, and ``new`` differs from it."""
     login = caller.client.login
     if not login.name:
         raise refused("No user is logged on, so there is no password to change")
