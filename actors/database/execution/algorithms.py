@@ -1,18 +1,18 @@
 """Runs heavy graph algorithms as Ray tasks, in processes of their own.
 
-A server is one Python process, and some of the loops in C that algorithms consist of hold its
-interpreter from beginning to end: connected components of two million relationships do so for
-130 ms, a search from each node for minutes. Heartbeats would stop and the server would be voted
-out. So a job with much to do becomes a Ray task on the same host: its arrays go to shared memory
-once, the task reads them where they are, and its result comes back in the same way.
+A server is one Python process, and some of the algorithms' C loops hold its interpreter lock from
+beginning to end: 130 ms for the connected components of two million relationships, minutes for a
+search from each node. Heartbeats would stop and the server would be voted out. So a large job
+becomes a Ray task on the same host: its arrays are copied to shared memory once, the task reads
+them in place, and its result comes back in the same way.
 
     query thread    put the job, start the task, wait; look at deadline and cancellation meanwhile
     task             run the job in a thread of lower priority than the servers have
 
 The task writes its progress into a temporary file of eight bytes, which the query thread reads.
 
-A statement that is stopped ends the task's process: nothing else would interrupt a loop in C. Small
-jobs run where they are, as a task costs some 10 ms, and a second when Ray must start a process
+Stopping a statement kills the task's process, because nothing else interrupts a C loop. Small jobs
+run in the server's process, since a task costs about 10 ms, or a second if Ray must start a process
 for it.
 """
 

@@ -89,7 +89,7 @@ def _with_dialect(records: Iterable[DatabaseRecord]) -> tuple[DatabaseRecord, ..
 
 @dataclass(frozen=True, slots=True)
 class _BackupSelection:
-    """The databases of one backup, and what else the cluster had at that moment."""
+    """The databases selected for one backup, with the branches and users at that moment."""
 
     cluster_id: str
     directory: DatabaseDirectory

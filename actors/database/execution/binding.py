@@ -1,4 +1,4 @@
-"""Binds statements, and caches the checks for each statement, user and database.
+"""Binds statements to a user and a database: checks the privileges, and caches the result.
 
 A ``Bound`` is valid for one state of the users and the directory (``PrivilegeGuard.version``), and
 one record of its database. Registering functions creates new engines, whose statements have new
@@ -47,7 +47,10 @@ class Bound(Struct, frozen=True):
 
 
 class Binder:
-    """Owns the engines, and binds their statements. Thread-safe without locks."""
+    """Owns the query engines, and checks the privileges that statements need.
+
+    Thread-safe without locks.
+    """
 
     def __init__(
         self, runtime: Runtime, settings: QuerySettings, new_engine: NewEngine = Engine
@@ -59,7 +62,10 @@ class Binder:
         self.set_functions({})
 
     def set_functions(self, functions: Mapping[str, bytes]) -> None:
-        """Make new engines. Statements that are prepared already keep their functions."""
+        """Replace the engines with ones that have these user-defined functions.
+
+        Statements that are already prepared keep the old functions.
+        """
         settings, runtime = self.settings, self._runtime
 
         @cache
@@ -125,7 +131,7 @@ class Binder:
         return bound
 
     def holds(self, bound: Bound, record: DatabaseRecord) -> bool:
-        """Whether nothing has changed since a statement was bound."""
+        """Whether ``bound`` is still valid: privileges and database record are unchanged."""
         return bound.version == self.guard.version and bound.record is record
 
 

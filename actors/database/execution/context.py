@@ -76,10 +76,10 @@ class OpenTransaction(Struct, eq=False):
     stage: Stage = Stage.BLOCKED
     aborted: Reason | None = None
     running: Request | None = None  # its request that is not answered yet
-    context: StatementContext | None = None  # ``Executor.context_of`` makes it
-    view: View | None = None  # the state that it reads
-    position: PastPosition | None = None  # if it reads the past
-    # For a read of the past: the current graph when the transaction began.
+    context: StatementContext | None = None  # created by ``Executor.context_of``
+    view: View | None = None  # the snapshot that the transaction reads
+    position: PastPosition | None = None  # set only for a time-travel read
+    # For a time-travel read: the graph that was current when the transaction began.
     present: Root | None = None
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # set if the transaction may write
@@ -137,7 +137,7 @@ class OpenTransaction(Struct, eq=False):
         return before
 
     def run(self) -> None:
-        """Begin or resume the work on a request. Raises the reason of an abort."""
+        """Mark the transaction as running. If it has been aborted, raise the abort's error."""
         if self.on(Event.RUN) is None:
             self.check_not_aborted()
 
@@ -152,7 +152,10 @@ class OpenTransaction(Struct, eq=False):
 
 
 class Unanswered(Struct):
-    """A statement that has written, and is answered once it has its locks (``refreshing.py``)."""
+    """The state of a write statement that has run, but needs its locks before it is answered.
+
+    See ``isolation/refreshing.py``.
+    """
 
     entities: ConflictKeys
     unique: ConflictKeys
@@ -191,10 +194,10 @@ class RequestContext(Struct, eq=False):
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.
     bound_in: int | None = None
-    position: PastPosition | None = None  # if the request names a state of its database's past
+    position: PastPosition | None = None  # set only for a time-travel request
     unanswered: Unanswered | None = None
     moves: int = 0  # how often the transaction has moved to a newer state since its last lock wait
-    run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
+    run_seconds: float = 0.0  # time spent in the engine; the rest is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:
         """Return the request, asserting that it is an instance of ``kind``."""
@@ -206,7 +209,7 @@ class RequestContext(Struct, eq=False):
         return Reply(self.request.id, status, index, body=body)
 
     def failure(self, error: BaseException) -> Reply:
-        """Make a failure's reply. If the statement was aborted, the reply gives the reason."""
+        """Make the reply for ``error``, or for the abort's reason if an abort caused the error."""
         reason = self.transaction and self.transaction.aborted
         stopped = isinstance(error, GraphError) and error.code == TERMINATED
         return self.error_reply(reason() if reason and stopped else error)

@@ -1,4 +1,4 @@
-"""The databases of a server: each is one graph, and all that belongs to it here.
+"""The databases of a server: each is one graph with its locks and other local state.
 
 Writes are applied to the *head*. Readers get a *view*, which has committed entries only and never
 changes. On a follower both have the same contents, and a view is forked off when a reader asks. On
@@ -114,7 +114,9 @@ def open_graph(
 
 
 def owner_of(graph: int) -> int:
-    """Map the number of a graph, a branch's base or a past state to its database's number.
+    """Return the number of the database that owns the stored graph with the number ``graph``.
+
+    That graph may be the database's own, a branch's base, or a version kept for time travel.
 
     Returns ``UPLOAD`` for the special numbers ``UPLOAD`` and ``ARRIVAL``.
     """
@@ -168,7 +170,7 @@ class ServerDatabase:
     is_suspended = False
     used_at = -inf  # when a request last named the database
     newest_file = inf  # the head reads from no block file with a higher number
-    # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
+    # Empty placeholders, which ``lead`` replaces: only a leader takes locks and detects conflicts.
     conflicts = ConflictLog()
     unique_keys = ConflictLog()
     locks = WriteLocks()
@@ -298,7 +300,10 @@ class ServerDatabase:
         self.reset(self.record, root)
 
     def take_graph_of(self, other: ServerDatabase) -> None:
-        """Take the graph of a database with the same contents. Open transactions continue."""
+        """Switch to the graph of ``other``, which has the same contents.
+
+        Open transactions continue.
+        """
         if self.ids is None:
             root = other.committed() or other.head
             self.replace_graph(root.fork() if isinstance(root, Root) else root)
@@ -334,7 +339,7 @@ class ServerDatabase:
             self.base.drop()
 
     def scoped(self, idempotency_key: bytes) -> bytes:
-        """The form of a client's key in the table of outcomes, which all databases share."""
+        """Scope a client's key to this database, since all databases share one outcome table."""
         has_groups = self._databases.directory.catalog.version > 0
         return scoped_key(self.record, idempotency_key, with_owner=has_groups)
 
@@ -561,9 +566,10 @@ class Databases:
         self.suspended: set[int] = set()
         self.damage_error = damage_error  # makes the error for a suspended database from its number
         self.restored_count = 0
-        self.transit: Transit | None = None  # this group's last move
+        self.transit: Transit | None = None  # the state of this group's last database move
         self._dropped_count = 0
-        # Superseded views, if they are kept, with their successors' indexes (``kept_views.py``).
+        # The superseded views, each with the log index at which it was replaced. None unless old
+        # views are being kept (``kept_views.py``).
         self.replaced_views: deque[tuple[ServerDatabase, View, int]] | None = None
         self.open: dict[ServerDatabase, None] = {}  # an ordered set
         self.branched: dict[ServerDatabase, None] = {}  # the databases that have had branches
@@ -587,7 +593,7 @@ class Databases:
 
     @property
     def dropped_count(self) -> int:
-        """A counter that rises whenever a database or a part of its past is discarded."""
+        """A counter that rises whenever a database or a part of its history is discarded."""
         return self._dropped_count + self.pasts.shelf.removed_count + self.restored_count
 
     @property
@@ -694,7 +700,10 @@ class Databases:
                 del self.unswept[database]
 
     def suspend(self, database: ServerDatabase) -> None:
-        """Give up a database's state in memory, and its past. Checkpoints keep its stored graph."""
+        """Discard a damaged database's in-memory state and its time-travel history.
+
+        Checkpoints keep its stored graph.
+        """
         for one in filter(None, (database, database.base)):
             one.replace_graph(None)
             one.is_suspended = True
@@ -703,12 +712,15 @@ class Databases:
         self.pasts.end(database.record.number)
 
     def suspend_without_past(self) -> None:
-        """Suspend the databases whose pasts could not be loaded."""
+        """Suspend the databases whose time-travel history could not be loaded."""
         for number in sorted(self.pasts.damaged):
             self.suspend(self._by_number[number])
 
     def take_over(self, database: ServerDatabase, other: ServerDatabase, pasts: Pasts) -> None:
-        """Give a database the graphs and the past of ``other``, which has applied the same log."""
+        """Replace a database's graphs and history with those of ``other``.
+
+        ``other`` is a copy of the database that has applied the same log.
+        """
         self._update_record(database, database.record.with_graph_fields_of(other.record))
         for own, theirs in ((database.base, other.base), (database, other)):
             if own is not None and theirs is not None:
@@ -764,14 +776,18 @@ class Databases:
         return sorted({self.directory.default.number, *written, *others} - {SYSTEM.number})
 
     def compared(self, number: int) -> None:
-        """Record that all servers take the digest of a database now."""
+        """Remove a database from those that wait for a digest comparison between the servers."""
         if (database := self._by_number.get(number)) is not None:
             self.uncompared.pop(database, None)
 
     def change(
         self, change: DirectoryChange, origin: Callable[[], Root | None] = lambda: None
     ) -> None:
-        """Apply a committed change of the directory. ``origin`` gives a new branch's past state."""
+        """Apply a committed change of the database directory, such as a new or dropped database.
+
+        ``origin`` returns the graph from which a new branch starts, or None for its parent's
+        current graph.
+        """
         stored = []
         for record in change.stored:
             database = self._by_number.get(record.number)
@@ -803,7 +819,7 @@ class Databases:
         self._set_directory(directory, [FIRST.number])
 
     def hand_over(self, database: ServerDatabase, moved: DatabaseRecord) -> None:
-        """Give up a database and its branches, which have moved as the record ``moved`` says.
+        """Drop a database and its branches here, because they have moved to ``moved.group``.
 
         Transactions keep the old objects, so that none of them writes if the database comes back.
         """
@@ -865,7 +881,7 @@ class Databases:
         self._dropped_count += 1
 
     def roots(self) -> ChangedRoots:
-        """The committed graphs by number. A database that was never written has none."""
+        """The committed graphs, keyed by number. A database that was never written has none."""
         changes = {n: None if one is None else one.to_save() for n, one in self.unsaved.items()}
         return ChangedRoots(self.stored, {**changes, **self.pasts.shelf.changes})
 
@@ -893,7 +909,7 @@ class Databases:
         branch_ids: Iterable[Sequence[int]] = (),
         suspended: Iterable[int] = (),
     ) -> None:
-        """Take the databases of a snapshot or a backup."""
+        """Replace all databases with those of a snapshot or a backup."""
         held = {record.number: record for record in filter(directory.holds, directory)}
         gone = [number for number in self._by_number if number not in held]
         for number in gone:

@@ -43,7 +43,7 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["FORBIDDEN", "GraphReader", "NewEngine", "library_engine"]
 
-# Makes an engine with these procedures, functions and reader of files besides its own.
+# A factory of engines. It takes additional procedures and functions, and the LOAD CSV procedure.
 NewEngine = Callable[[Procedures, Functions, Procedure], Engine]
 
 CALL_FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"

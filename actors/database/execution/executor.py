@@ -95,16 +95,16 @@ class Executor:
     It is thread-safe, but only one thread may call the methods ``set_...``.
 
     Args:
-        send: takes replies to a gateway.
+        send: sends replies to a gateway.
         run_short: queues a task in the short lane (``scheduler.py``).
         new_engine: makes an engine, anew whenever users have registered functions.
-        after_pending, admit: ask the state machine, for ``Refresher`` and ``MemoryPool``.
+        after_pending, admit: callbacks into the state machine; see ``Refresher``, ``MemoryPool``.
         shrink_readers: stops idle readers, for ``MemoryPool``.
-        before_long: is told of a statement that moves to a query thread.
+        before_long: is called before a statement moves to a query thread.
         failure: makes the reply for the error of a phase.
     """
 
-    databases: Databases  # ``set_functions`` sets it
+    databases: Databases  # assigned by ``set_functions``
 
     def __init__(
         self,
@@ -326,7 +326,10 @@ class Executor:
         return self._run_recorded
 
     def _common_view(self, context: RequestContext) -> View | None:
-        """A view that all servers have, if the transaction begins with a parallel read."""
+        """For a transaction that begins with a parallel read, a view that all servers have.
+
+        Returns None for any other transaction.
+        """
         workers, prepared = self.runtime.workers, context.prepared
         is_parallel = prepared is not None and prepared.is_parallel and prepared.kind == "read"
         is_first = is_parallel and type(context.request) is Begin
@@ -386,7 +389,7 @@ class Executor:
         return self.answer(context, result, transaction.view.index, recording)
 
     def refresh(self, context: RequestContext, then: Callable[[RequestContext], None]) -> None:
-        """Move a transaction whose COMMIT has met a conflict to the newest state; call ``then``.
+        """Move a transaction to the newest snapshot after a conflict at COMMIT; call ``then``.
 
         If it cannot move, the COMMIT is answered with the reason.
         """
@@ -427,7 +430,7 @@ class Executor:
             self.runtime.spill_files.give_way()
 
     def context_of(self, transaction: OpenTransaction) -> StatementContext:
-        """The context of a transaction's statements. It is made again only if it is outdated."""
+        """Return the transaction's cached ``StatementContext``, rebuilding it if it is outdated."""
         found, record = transaction.context, transaction.database.record
         if found is not None and found.version == self.guard.version and found.database is record:
             return found
@@ -475,7 +478,7 @@ class Executor:
         return caller_of(transaction, self.guard, self.window(transaction.database))
 
     def window(self, database: ServerDatabase) -> RetentionWindow | None:
-        """The currently readable range of a database's past; None if it keeps no past."""
+        """The time range that time-travel queries can read now; None if no history is kept."""
         past = self.databases.pasts.get(database.record.number)
         if past is None:
             return None
@@ -560,7 +563,7 @@ class Executor:
         self.reply(context, context.error_reply(error))
 
     def reply_all(self, replies: Replies) -> None:
-        """Send replies, those to one gateway together, and close the transactions that they end."""
+        """Send replies in one batch per gateway, and close the transactions that they end."""
         by_gateway: dict[int, list[Reply]] = {}
         now = self.runtime.clock()
         for context, reply in replies:
@@ -624,7 +627,7 @@ def _waits_for_log(transaction: OpenTransaction) -> bool:
 
 
 def _only_reads(transaction: OpenTransaction) -> bool:
-    """Whether a transaction's mode, position or database forbids all writes."""
+    """Whether a transaction's access mode, its database or time travel rules out all writes."""
     begin, database = transaction.request, transaction.database
     if transaction.position or not database.takes_writes:
         return True

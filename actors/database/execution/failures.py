@@ -88,7 +88,7 @@ def no_room(message: str | ErrorText) -> GraphError:
 
 
 def past_is_read_only(name: str) -> GraphError:
-    """The error for a write to a state of the past."""
+    """The error for a write in a time-travel query."""
     return GraphError(
         f"This is a past state of '{name[:100]}', which cannot be changed. Write to the database "
         "itself, or to a branch: CREATE BRANCH ... AS OF begins one in the past. Nothing was done.",

@@ -5,9 +5,9 @@ address, also that of each redirect, is checked before its name is looked up: it
 its host and port must be in the list. The connection goes to exactly that host, without a proxy,
 and its certificate is verified.
 
-The whole file goes into a temporary one first, so no connection stays open while the query works.
-A thread of its own fetches it. The query's thread only waits, and can give up at any moment however
-slowly the host answers.
+The whole file is first saved to a temporary file, so no connection stays open while the query runs.
+The download has its own thread. The query's thread only waits, and can give up at any moment
+however slowly the host answers.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from rayft.actors.base.addresses import write_host_port
 __all__ = ["HTTPS_PORT", "CsvDownloads", "DownloadFailed"]
 
 HTTPS_PORT: Final = 443
-SECONDS_MAX = 120.0  # for a file, with all redirects
+SECONDS_MAX = 120.0  # the timeout for one download, including redirects
 REDIRECTS_MAX: Final = 5
 # How many downloads a server holds at one time, which bounds their disk space.
 FILES_MAX: Final = 8

@@ -1,4 +1,4 @@
-"""Files for LOAD CSV: out of one folder, or from the hosts that ``downloads.py`` may ask.
+"""Opens and parses files for LOAD CSV, from the import directory or from allowed HTTPS hosts.
 
 A name is looked up in the folder that the operator has named, whatever it begins with:
 ``file:///a.csv``, ``/a.csv`` and ``a.csv`` are one file. Symbolic links are resolved, and the

@@ -77,7 +77,7 @@ class _Finder:
 
     def __init__(self, parameters: Mapping[str, Any]) -> None:
         self.hops = 0
-        self.values: list[tuple[str | None, set[Any]]] = []  # each with its property key
+        self.values: list[tuple[str | None, set[Any]]] = []  # (property key, anchor values)
         self._parameters = parameters
         self._bound: set[str | None] = set()
         self._constants: _Constants = {}
@@ -211,14 +211,14 @@ class _AnchorGroup:
 
 
 class Reach:
-    """The read scope of a transaction's first ``count`` statements, and the nodes they touch."""
+    """Describes what a transaction's first ``count`` statements can read, and have written."""
 
     def __init__(self) -> None:
         self.count = 0
         self.last_unanchored = 0
         self.groups: dict[
             tuple[int, _Types], _AnchorGroup
-        ] = {}  # by the number and types of the hops
+        ] = {}  # keyed by hop count and relationship types
         self.touched: set[int] = set()  # existing nodes that the statements changed or connected
         self._reads: dict[object, ReadSet | None] = {}  # a cache by statement shape
 
@@ -280,7 +280,7 @@ class ChangedEntities(NamedTuple):
         return ChangedEntities((old, new), nodes, relationships) if is_few else None
 
     def last_affected(self, reach: Reach) -> int:
-        """The number of the last statement that may do something else in the new state, or 0."""
+        """The number of the last statement that the changes may affect; 0 if there is none."""
         last = reach.last_unanchored
         for (hops, types), group in reach.groups.items():
             near = self._near(hops, types)

@@ -38,10 +38,10 @@ class _Folded:
 
     def __init__(self) -> None:
         self.versions = [0]  # the last database version of each generation
-        self._tables: dict[int, NDArray[np.uint8]] = {}  # by the kind of key
+        self._tables: dict[int, NDArray[np.uint8]] = {}  # one table for each kind of key
 
     def add(self, version: int, parts: Iterable[IntArray]) -> None:
-        """Take a generation of keys, which were written up to ``version``."""
+        """Add one generation: a batch of keys that were written up to ``version``."""
         self.versions = [*self.versions[:_GENERATIONS_MAX], version]
         for keys in parts:
             for kind, places in _places(keys):
@@ -58,7 +58,7 @@ class _Folded:
 
 
 class ConflictLog:
-    """Conflict keys by the version of the database that wrote them.
+    """The conflict keys of recent writes, each with the database version that wrote it.
 
     The state machine's thread changes it. Other threads may look keys up.
     """
@@ -87,7 +87,7 @@ class ConflictLog:
             self._fold()
 
     def _fold(self) -> None:
-        """Fold the oldest keys, so that half of the capacity is free."""
+        """Move the oldest keys into the compact ``_Folded`` table, freeing half of the capacity."""
         size, last = self._size, 0
         for version, keys in self._recorded:
             if size > limits.TOUCHED_IDS_MAX // 2:

@@ -12,7 +12,7 @@ __all__ = ["KeySet", "as_array"]
 
 
 class KeySet:
-    """The keys of small statements in one set, and those of large ones in a few arrays."""
+    """A set of conflict keys: a Python set for small statements, sorted arrays for large ones."""
 
     __slots__ = ("_arrays", "_small")
 

@@ -1,4 +1,4 @@
-"""Locks on what open transactions have written, so that the next writer waits instead of failing.
+"""Write locks, which let a conflicting transaction wait instead of failing at COMMIT.
 
 Locks only avoid failures. COMMIT checks for conflicts regardless of locks (``conflicts.py``).
 
@@ -85,7 +85,7 @@ class WriteLocks:
     def __init__(self) -> None:
         self.mutex = threading.Lock()
         self._entries: dict[Owner, _TransactionLocks] = {}
-        self._queue: list[_TransactionLocks] = []  # by ticket
+        self._queue: list[_TransactionLocks] = []  # the waiters, sorted by ticket
         self._tickets = count()
         # A prefilter that contains at least all keys that are locked or requested. If a statement
         # has no conflict with it, the transactions need not be checked one by one. It is None while
@@ -145,7 +145,7 @@ class WriteLocks:
         return is_granted
 
     def block_autocommit(self, keys: KeySet) -> bool:
-        """Whether an autocommit write of ``keys`` is to wait. Call it with ``mutex``."""
+        """Whether an autocommit write of ``keys`` must wait. The caller must hold ``mutex``."""
         if len(self._queue) >= limits.LOCK_WAITERS_MAX:
             return False
         opposed = keys.opposites()
@@ -164,7 +164,7 @@ class WriteLocks:
         return self._seen.meets(opposed)
 
     def release(self, owner: Owner) -> None:
-        """Give up all locks of an owner. If it waits for some, it is resumed without them."""
+        """Release all locks of ``owner``. If the owner is waiting, resume it without the locks."""
         # Safe without the mutex: a thread that acquires locks checks for an abort afterwards.
         if owner not in self._entries:
             return

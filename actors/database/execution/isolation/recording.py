@@ -1,8 +1,9 @@
-"""Records the statements of a transaction and their answers, so that it can move to a newer state.
+"""Records a transaction's statements and results, for replaying them on a newer snapshot.
 
-The statements run once more there, with the same times, random numbers and new ids. If the client
-would have got the same rows and counters, it would have sent the same statements. So the second run
-is the transaction as if it had begun on the newer state, and takes the place of the first one.
+Such a *move* runs the statements again, with the same times, random numbers and new ids. If the
+client would have got the same rows and counters, it would have sent the same statements. So the
+second run is the transaction as if it had begun on the newer state, and takes the place of the
+first one.
 
 That covers whatever a query can depend on, nodes that were not there included, and a change that
 made no difference to the client costs no retry. A long transaction runs again only up to the last
@@ -106,7 +107,7 @@ class _RecordedStatement(Struct):
 
 
 class Answered(Struct, array_like=True):
-    """A statement that a reader has answered, as it travels to the leader."""
+    """A statement that a reader process has answered, in the form that is sent to the leader."""
 
     request: Statement
     now_ns: int | None
@@ -250,9 +251,10 @@ class WrittenKeys(Struct):
 
 
 class Recording:
-    """The statements of one explicit transaction with write access. One thread uses it at a time.
+    """Runs and records the statements of an explicit write transaction, for a later replay.
 
-    ``work`` runs them on the transaction's present state.
+    ``work`` runs the statements on the transaction's current snapshot. Only one thread may use a
+    recording at a time.
     """
 
     _last: _RecordedStatement  # the statement that has run, but is not answered yet
@@ -345,7 +347,7 @@ class Recording:
 
     @property
     def only_gds_writes(self) -> bool:
-        """Whether all kept statements work on projections alone."""
+        """Whether all recorded statements work only on ``gds`` projections."""
         return all(one.prepared.shape.analysed.only_gds_writes for one in self._statements)
 
     def answered(self, unanswered: Statement | None) -> list[Answered]:
@@ -368,7 +370,7 @@ class Recording:
         ]
 
     def adopt(self, statements: Iterable[tuple[Prepared, Answered]], obstacle: str) -> None:
-        """Keep statements that were answered elsewhere, before any runs here."""
+        """Record statements that another process has answered. Call before running any here."""
         self._obstacle = obstacle
         for prepared, one in statements:
             seed = int(one.seed, 16) if one.seed else None
@@ -380,7 +382,7 @@ class Recording:
                 rows.foreign_digest = one.digest
 
     def verify(self) -> None:
-        """Run all kept statements again on the same state. Raises as ``move_to`` does."""
+        """Replay all recorded statements on the same snapshot. Raises as ``move_to`` does."""
         self._move(self.written.root, only_if_small=False, runs_all=True)
 
     def note_outside_effect(self) -> None:
@@ -413,9 +415,10 @@ class Recording:
             )
 
     def move_to(self, root: Root, *, only_if_small: bool = False) -> bool:
-        """Run the kept statements on ``root``, which is not changed, and continue from there.
+        """Replay the recorded statements on the snapshot ``root``, and continue from there.
 
-        With ``only_if_small``, return False and stay unless they are few and small.
+        ``root`` is not modified. With ``only_if_small``, return False without moving unless the
+        statements are few and small.
 
         Raises:
             ConflictError: the client would have got different results, or there is an obstacle.
@@ -470,11 +473,15 @@ class Recording:
         return max([changes.last_affected(reach), *unread])
 
     def _steps_of(self, count: int) -> int:
-        """How many steps the first ``count`` statements have written."""
+        """The number of write-set steps that the first ``count`` statements have produced."""
         return self._statements[count - 1].ends[0] if count else 0
 
     def _merged(self, changes: ChangedEntities, count: int, replay: Transaction) -> Root | None:
-        """Merge changes into the transaction's graph, if the replay wrote the same as before."""
+        """Return the transaction's graph with other transactions' ``changes`` merged in.
+
+        Returns None if the merge is not possible, or if ``replay`` of the first ``count``
+        statements wrote anything other than their first run did.
+        """
         whole, again, (old, new) = self.work.write_set, replay.write_set.steps, changes.roots
         before = whole.steps[: self._steps_of(count)]
         if whole.projections or whole.triggers or whole.has_schema or len(before) != len(again):
@@ -522,7 +529,7 @@ class Recording:
 
 
 def nanoseconds(moment: Moment) -> int:
-    """A time of day in nanoseconds since 1970."""
+    """Convert a timestamp to nanoseconds since 1970."""
     if isinstance(moment, int):
         return moment
     return int((moment.to_ordinal() - UNIX_EPOCH_ORDINAL) * NANOS_PER_DAY + moment.time().ticks)

@@ -10,7 +10,7 @@ The move is CockroachDB's *read refreshing*: the earlier statements run again, a
 answers that the client has (``recording.py``). The present statement is not answered yet, so its
 answer may change. If the holder of a lock rolls back, nothing runs again.
 
-A COMMIT that has met a conflict takes the same way, without a statement.
+A COMMIT that has met a conflict goes through the same steps, without a statement.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Next(Enum):
     ANSWER = auto()
     WAIT = auto()  # the request will be resumed
     RUN_AGAIN = auto()
-    LONG_LANE = auto()  # move to the long lane, and decide again there
+    LONG_LANE = auto()  # continue in a query thread, and decide again there
 
 
 class Refresher:

@@ -23,8 +23,8 @@ KEPT_BYTES_MAX = 1_024
 class SentRows(Struct):
     """A digest of the RECORD messages of a result, however they were divided into replies.
 
-    Rows that travel as columns must be encoded once more for it. That is done for ``columns_max``
-    rows, after which the result can no longer be compared.
+    Rows that are sent in columnar form must be encoded again for the digest. That is done for at
+    most ``columns_max`` rows; a larger result cannot be compared.
     """
 
     dialect: Dialect
