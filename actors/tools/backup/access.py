@@ -31,7 +31,10 @@ class _OlderServer(BackupRefused):
 
 
 class SavedAccess:
-    """The users and roles of one backup. Raises ``BackupRefused``, and what ``run`` raises."""
+    """Restores the users, roles and denials of one backup into a cluster.
+
+    Methods raise ``BackupRefused``, and pass on the errors of ``run``.
+    """
 
     def __init__(self, contents: BackupContents, run: Run, *, with_users: bool = False) -> None:
         self._manifest = manifest = contents.manifest
@@ -135,7 +138,8 @@ class SavedAccess:
             try:
                 ((result,),) = self._run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)
             except Exception as error:
-                # An error of the handle or the driver, which a command may wrap.
+                # The error comes from the handle or the driver. A CLI command may have wrapped it,
+                # so its cause is checked, too.
                 found = (getattr(one, "code", "") for one in (error, error.__cause__))
                 if codes.STATEMENT_SYNTAX_ERROR not in found:
                     raise

@@ -1,7 +1,7 @@
 """Chooses what to restore from a folder: which cluster, which backup, and how much of the log.
 
-Whatever else the folder holds that the user may have meant is reported. All functions raise
-``BackupRefused``.
+If the folder holds other data that the user may have meant to restore, that is reported. All
+functions raise ``BackupRefused``.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ _READ_BYTES = 2**20
 
 
 def backups_by_cluster(location: Location, cluster: str | None) -> dict[str, list[str]]:
-    """The backups of each cluster whose id begins with ``cluster``, the oldest first.
+    """Return backup names, oldest first, keyed by the cluster ids that begin with ``cluster``.
 
     An unreadable backup may be any cluster's. It is listed for all of them, so that an older one
     never takes its place unnoticed.
@@ -80,7 +80,10 @@ def backups_by_cluster(location: Location, cluster: str | None) -> dict[str, lis
 
 
 def backups_of_one_cluster(location: Location, cluster: str | None, remedy: str) -> list[str]:
-    """The backups of the chosen cluster. ``remedy`` is the advice if several clusters match."""
+    """Return the backup names of the one cluster that matches ``cluster``.
+
+    If several clusters match, the error ends with the advice ``remedy``.
+    """
     first, *others = backups_by_cluster(location, cluster).values()
     if others:
         raise BackupRefused(
@@ -147,7 +150,9 @@ def last_state_of_group(
 def latest_moments(
     location: Location, names: Sequence[str], choice: RestoreChoice
 ) -> dict[int, datetime]:
-    """The ``latest_moment`` of each group whose log continues after the newest backup."""
+    """Map each group whose archived log continues after the newest backup to that log's end
+    time.
+    """
     outlines, ends = backup_outlines(location).readable, {}
     newest = next((outlines[name] for name in reversed(names) if name in outlines), None)
     further = newest.directory.catalog.further if newest else ()
@@ -305,7 +310,10 @@ def _write_by_any(
 def _write_state(
     location: Location, plan: RestorePlan, moment: datetime, choice: RestoreChoice, file: Path
 ) -> tuple[int, bool]:
-    """Write the state at ``moment`` to a file. Returns (log index, has all branches)."""
+    """Follow a restore plan, and write the state at ``moment`` to a backup file.
+
+    Returns the last applied log index, and whether the replay has omitted no branch.
+    """
     with opened_saved(location, plan.backup) as saved, Scratch(for_writes=True) as scratch:
         check_holds(saved, choice)
         replica = replay(location, plan, saved, moment, scratch, branches=choice.branches)

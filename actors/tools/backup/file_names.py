@@ -1,7 +1,7 @@
-"""The names of the files that a schedule makes. Only files with such names are ever deleted.
+"""File names of scheduled backups and archived logs. Retention deletes only files so named.
 
-A backup is named after the moment at which it was begun. A file of the archived log is named after
-that moment and its first log index. So names sort by time.
+A backup's name contains its start time. A log file's name contains its start time and its first log
+index. So the names sort by time.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def log_name_at(moment: datetime, first: int) -> str:
 
 
 def made_at(name: str) -> datetime:
-    """The moment in the name of a backup or log file."""
+    """Parse the timestamp in the name of a backup or log file."""
     return datetime.strptime(name[:_MOMENT_CHARS], _MOMENT).replace(tzinfo=UTC)
 
 

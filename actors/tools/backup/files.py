@@ -54,7 +54,11 @@ class InColdStorage(BackupRefused):
 
 
 def checked_rows(rows: Iterable[bytes], wanted: BackupRequest) -> Iterator[bytes]:
-    """The rows of BACKUP DATABASE. Raises ``BackupRefused`` if the server ignored ``wanted``."""
+    """Yield the rows of BACKUP DATABASE, after checking the backup's format.
+
+    Raises ``BackupRefused`` if ``wanted`` includes users or branches, and the server is too old to
+    save them.
+    """
     for number, row in enumerate(rows):
         if not number and (wanted.users or wanted.branches):
             with damage_refused("the server's answer"):
@@ -69,10 +73,10 @@ def checked_rows(rows: Iterable[bytes], wanted: BackupRequest) -> Iterator[bytes
 def receive_backup(
     path: Path, rows: Iterable[bytes], progress: ShowProgress = lambda done, size: None
 ) -> BackupHead:
-    """Write a backup file atomically and durably, and return its head.
+    """Write a backup file atomically and durably, and return its header.
 
-    A file that was there is replaced, unless it is part of a database.
-    Raises ``BackupRefused``, and what ``rows`` raises.
+    An existing file is replaced, unless it is part of a database. Raises ``BackupRefused``, and
+    passes on errors from iterating over ``rows``.
     """
     temporary = path.parent / unfinished_name(path.name)
     try:
@@ -91,7 +95,7 @@ def receive_backup(
     except OSError as error:
         raise BackupRefused(f"{path} cannot be written: {error.strerror or error}") from error
     finally:
-        with suppress(OSError):  # the first error is the one to show
+        with suppress(OSError):  # do not mask the original error
             temporary.unlink()
     return head
 
@@ -117,16 +121,16 @@ def no_temporary_file(error: Exception) -> BackupRefused:
 
 
 def inspect_backup(path: Path, name: str = "") -> BackupHead:
-    """Verify a backup file's checksums, and return its head.
+    """Verify a backup file's checksums, and return its header.
 
-    Raises ``BackupRefused``, which calls the file ``name`` if that is given.
+    Raises ``BackupRefused``. The message uses ``name``, if given, instead of the path.
     """
     with opened_backup(path, name) as reader:
         return _inspected(reader)
 
 
 def inspect_file(file: BinaryIO, size: int, name: str) -> BackupHead:
-    """Verify the checksums of an open backup file, which errors call ``name``."""
+    """Verify an open backup file's checksums, and return its header. ``name`` is for errors."""
     with damage_refused(name):
         return _inspected(_reader(file, size))
 

@@ -58,13 +58,13 @@ class _WithGroupLog:
 
 
 class ClusterArchiver(LogArchiver):
-    """Archives the first group's log, and runs an archiver for each further group.
+    """Archives the first Raft group's log, and runs an archiver for each other group.
 
-    Each has a thread of its own, so a group without a leader delays no other one.
+    Each archiver has its own thread, so a group without a leader does not delay the others.
 
     Args:
-        source_of: makes the function that asks a group for its log.
-        further_groups: returns the numbers of those groups, or raises ``BackupRefused``.
+        source_of: takes a group number, and returns a function that fetches that group's log.
+        further_groups: returns the numbers of the other groups, or raises ``BackupRefused``.
     """
 
     def __init__(
@@ -80,7 +80,8 @@ class ClusterArchiver(LogArchiver):
         super().__init__(location, ask, report=report, with_passwords=with_passwords)
         self._source_of = source_of
         self._further_groups = further_groups
-        self._further: dict[int, LogArchiver] = {}  # replaced, and never changed in place
+        # The other groups' archivers. The dict is replaced, and never changed in place.
+        self._further: dict[int, LogArchiver] = {}
         self._further_lock = threading.Lock()
         self._scope: Scope | None = None
 

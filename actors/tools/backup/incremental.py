@@ -3,8 +3,8 @@
 The blocks are written first, and the backup's own file last. After a crash in between there is no
 backup, and the next one uses the packs that were finished.
 
-A new backup must not inherit damage unnoticed. So it relies on no pack that is missing, has a
-wrong size or is in cold storage, and each time a random part of the packs is read and verified.
+A new backup must not inherit damage unnoticed. So it relies on no pack that is missing, has a wrong
+size or is in cold storage, and it reads and verifies a random sample of the packs.
 """
 
 from __future__ import annotations
@@ -32,8 +32,8 @@ __all__ = ["IncrementalBackup"]
 
 # Each backup verifies a random 1/VERIFIED_PARTS of the packs, and at least one pack.
 VERIFIED_PARTS = 16
-# The most names of stored blocks that are sent to a server, so that they fit into one message. The
-# server may send the other stored blocks again.
+# The client sends the names of the blocks that it already stores, so that the server can skip them.
+# This limit makes the names fit into one message; blocks beyond it may be transferred again.
 KNOWN_MAX = 400_000
 
 
@@ -46,7 +46,8 @@ class IncrementalBackup:
     def __init__(self, lease: Lease, report: Callable[[str], None]) -> None:
         self._lease = lease
         self._writer = PackWriter(lease.location, lease.renew)
-        # Read before the packs are listed, or one could be deleted in between.
+        # Read the deletion marks before listing the packs. In the other order, a listed pack could
+        # be deleted unnoticed between the two steps.
         doomed = lease.doomed_by_others()
         packs = Packs(lease.location)
         packs.find_cold()

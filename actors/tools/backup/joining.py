@@ -1,8 +1,8 @@
 """Joins the backups of a cluster's groups into one ordinary backup.
 
 Each group sends a *part*: a backup of the databases that it holds, as of one index of its own log.
-The first group is asked last. It says which databases there are, with their names and denials, so
-no denial is older than the data that it guards.
+The first group is asked last. Its part supplies the list of databases, with their names and
+denials, so the saved denials are never older than the data that they protect.
 
 The outlines (header, directory and manifest) of all parts are read before any graph. The parts are
 taken at different times, so a database that moves between groups may be in two parts or in none. If
@@ -36,13 +36,14 @@ from rayft.actors.tools.backup.files import BackupRefused, damage_refused, tempo
 
 __all__ = ["GroupBackup", "GroupMissing", "GroupUnavailable", "cluster_rows", "join"]
 
-# The retries while a database moves between groups. It belongs to no group for less than a second,
-# unless a leader fails during the move.
+# The limit on attempts, and the pause between them, while a database moves between groups. A moving
+# database is without a group for less than a second, unless a leader fails.
 ATTEMPTS_MAX = 60
 PAUSE_SECONDS = 0.5
 _ANSWER = "the server's answer"
 
-# Runs BACKUP DATABASE in a group, with further parameters, and provides its rows.
+# A function that takes a group number and extra parameters, runs BACKUP DATABASE in that group, and
+# returns a context manager for the result's rows.
 Begin = Callable[[int, dict[str, Any]], AbstractContextManager[Iterable[bytes]]]
 
 
@@ -80,8 +81,8 @@ def cluster_rows(
 ) -> Generator[bytes, None, None]:
     """Yield the bytes of one backup, however many groups the cluster has.
 
-    With ``missing``, an unavailable group is left out, and is entered there with the reason.
-    Raises ``BackupRefused``, and what ``begin`` raises.
+    If the dict ``missing`` is given, an unavailable group is skipped, and the reason is stored
+    there under the group's number. Raises ``BackupRefused``, and the errors of ``begin``.
     """
     for attempt in range(1, ATTEMPTS_MAX + 1):
         with damage_refused(_ANSWER), ExitStack() as results:
@@ -155,10 +156,11 @@ def _check_none_left_out(parts: Mapping[int, GroupBackup]) -> None:
 def join(
     parts: Mapping[int, GroupBackup], only: str = "", missing: Container[int] = ()
 ) -> Iterator[bytes]:
-    """The bytes of one backup with the databases of all parts.
+    """Merge the groups' backups (``parts``) into one backup, and return its bytes.
 
-    Raises ``BackupRefused`` at once if a database is in no part. With ``only``, the name of one
-    database, the others may be missing. So may those of the groups in ``missing``.
+    Raises ``BackupRefused`` before the iteration starts if no part contains a listed database.
+    There are two exceptions: if ``only`` names a database, all others may be absent; and the
+    databases of the groups in ``missing`` may be absent.
     """
     first, records = parts[FIRST_GROUP], []
     for listed in first.directory:
@@ -216,7 +218,7 @@ def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, GroupBackup]) -> Da
 
 
 def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRecord:
-    """Copy ``record`` with the fields that only the database's own group knows."""
+    """Copy ``record``, taking from ``held`` the fields that only the database's group knows."""
     record = record.with_graph_fields_of(held)
     return structs.replace(record, group=held.group, move_count=held.move_count)
 

@@ -1,7 +1,7 @@
-"""Leases: small files by which the programs that write to one folder of backups see each other.
+"""Leases: small files that coordinate the programs that write to one backup folder.
 
-Each of them first writes what it intends to do, and then reads what the others intend. So of two
-that begin at once, at least one sees the other. Nobody waits:
+Each program first writes its intent to its own lease, and then reads the other leases. So if two
+start at the same time, at least one sees the other. No program waits:
 
 * A backup picks another name if its own is claimed, and uses no files marked for deletion.
 * Pruning deletes nothing while another lease is alive.
@@ -85,15 +85,15 @@ class Lease:
                 return name
 
     def doom(self, names: Iterable[str]) -> None:
-        """Tell the backups that begin from now on not to rely on these files."""
+        """Mark files for deletion, so that backups that start from now on do not rely on them."""
         self._announce(structs.replace(self._intent, doomed=tuple(names)))
 
     def doomed_by_others(self) -> set[str]:
-        """The files that others may delete at any moment."""
+        """Return the files that other leases have marked for deletion."""
         return {name for other in self._others().values() for name in other.doomed}
 
     def is_alone(self) -> bool:
-        """Whether no other lease is alive. Those that have expired are removed."""
+        """Remove expired leases, and return whether this is the only lease left."""
         others, oldest = self._others(), self._clock() - LIFE_SECONDS
         expired = [name for name, other in others.items() if other.time < oldest]
         for name in expired:

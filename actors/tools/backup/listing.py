@@ -1,9 +1,10 @@
 """Reads the headers of the files in a location, without reading their data.
 
 A location may hold the files of several clusters, for instance when a cluster was lost and an empty
-one has started at its address. A backup's head names the cluster in which its graph began, and that
-id survives a restore. A log file names the cluster that wrote it, and the backup that it continues
-from. Backups of one chosen database count as a cluster of their own (``BackupHead.series``).
+one has started at its address. A backup's header names the cluster in which its graph began, and
+that id survives a restore. A log file names the cluster that wrote it, and the backup that it
+continues from. Backups of one chosen database count as a cluster of their own
+(``BackupHead.series``).
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ class Heads(Generic[Head]):
 
 
 def backup_heads(location: Location) -> Heads[BackupHead]:
-    """Read the heads of a location's backups. Raises ``BackupRefused`` if listing fails."""
+    """Read the headers of a location's backups. Raises ``BackupRefused`` if listing fails."""
 
     def read(name: str) -> BackupHead:
         return read_backup_head(_reader(location, name))
@@ -52,12 +53,15 @@ def backup_heads(location: Location) -> Heads[BackupHead]:
 
 
 def backup_outlines(location: Location) -> Heads[BackupContents]:
-    """Like ``backup_heads``, with each backup's directory and manifest."""
+    """Read the header, database list and manifest of each backup in a location."""
     return _read_heads(location, location.names(), partial(outline_of, location))
 
 
 def outline_of(location: Location, name: str) -> BackupContents:
-    """A backup's head, directory and manifest. Raises ``BackupRefused`` or ``CorruptionError``."""
+    """Read a backup's header, database list and manifest.
+
+    Raises ``BackupRefused`` or ``CorruptionError``.
+    """
     return read_outline(_reader(location, name))
 
 
@@ -73,7 +77,7 @@ def _reader(location: Location, name: str) -> FileReader:
 
 
 def log_heads(location: Location) -> Heads[LogHead]:
-    """Read the heads of a location's log files. Raises ``BackupRefused`` if listing fails."""
+    """Read the headers of a location's log files. Raises ``BackupRefused`` if listing fails."""
     return _read_heads(
         location,
         location.log_names(),

@@ -1,6 +1,6 @@
 """Where backups are kept: a directory of this machine, or a folder at a URL (``remote.py``).
 
-A file gets its name only when it is whole, and a backup only after it was read back and checked.
+A file gets its final name only when it is complete. A backup is also read back and verified first.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Location(Protocol):
     """A folder with backups. Threads may share it. All methods raise ``BackupRefused``."""
 
     def describe(self, name: str = "") -> str:
-        """The folder, or a file in it, for messages: without any password."""
+        """Return the path or URL of the folder or a file in it, with any password masked."""
 
     def names(self) -> list[str]:
         """The names of the scheduled backups, the oldest first."""
@@ -35,13 +35,15 @@ class Location(Protocol):
         """The names of the log files, the oldest first."""
 
     def sizes(self, folder: str = "") -> dict[str, int]:
-        """The size of each file here or in a subfolder, by its name relative to this folder."""
+        """Return the sizes of the files here or in the subfolder ``folder``, keyed by relative
+        path.
+        """
 
     def exists(self, name: str) -> bool:
         """Whether there is a file of that name."""
 
     def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
-        """Write a backup, and check it. ``rows``: see ``receive_backup``."""
+        """Write the rows of BACKUP DATABASE to a file, verify it, and return its header."""
 
     def local_copy(self, name: str) -> AbstractContextManager[Path]:
         """Provide a backup as a local file for the duration of a ``with`` block."""

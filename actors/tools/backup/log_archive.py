@@ -1,9 +1,9 @@
 """Archives the Raft log next to the backups, for ``rayft backup --every``.
 
-``LogArchiver`` asks the cluster's leader for the committed entries after those that it has, and
-adds them to the newest log file. That file is written anew each time, until it is large enough or a
-backup is made; then another one begins. All servers have the same entries at the same indexes, so
-another leader, or another start of the command, goes on without a gap.
+``LogArchiver`` fetches new committed entries from the cluster's leader, and appends them to the
+newest log file. Each append rewrites that file. A new file begins when the current one is large
+enough, or when a backup is made. All servers have the same entries at the same indexes, so
+archiving continues without a gap after a leader change or a restart of the command.
 
 A backup is made on a server that has applied all entries archived so far, and the next log file
 names the backup (``LogHead.backup``). If the servers discard entries before they are archived, the
@@ -103,9 +103,9 @@ class LogArchiver:
         self._head: LogHead | None = None  # the header of the file that is being written
         self._name = ""
         self._sections: list[bytes] = []
-        self._fresh: list[Entry] = []  # not written yet
+        self._fresh: list[Entry] = []  # entries that are fetched but not yet written
         self._trouble = ""
-        self._latest_ms = 0  # when the last entry that is archived was proposed
+        self._latest_ms = 0  # the proposal time of the last archived entry
         # Whether the archived log continues from the backup in progress: the cluster answered when
         # that backup began, and no new chain of log files has begun since.
         self._connects = False
@@ -120,7 +120,7 @@ class LogArchiver:
 
     @property
     def archived_until(self) -> float:
-        """When the last entry that is archived was proposed, in seconds since 1970."""
+        """The proposal time of the last archived entry, in seconds since 1970."""
         return self._latest_ms / 1000
 
     def start(self, scope: Scope = lambda run: run()) -> None:
@@ -139,7 +139,7 @@ class LogArchiver:
         self._thread.start()
 
     def stop(self) -> None:
-        """Archive the last entries and stop, without waiting long for a silent cluster."""
+        """Archive the last entries and stop, without waiting long for an unresponsive cluster."""
         self._stopped.set()
         if self._thread is not None:
             self._thread.join(LAST_TURN_SECONDS_MAX)
@@ -289,7 +289,7 @@ class LogArchiver:
     # ----------------------------------------------------------------- writing
 
     def _next_file(self, last: LogHead) -> None:
-        """Begin the log file that follows the one with the head ``last``."""
+        """Start a new log file. ``last`` is the header of the previous one."""
         now = self._now()
         name = log_name_at(now, last.last + 1)
         if name <= self._name:  # files are read in the order of their names
@@ -299,9 +299,10 @@ class LogArchiver:
         self._head = replace(last, after=last.last, count=0, earliest_ms=0, latest_ms=0)
 
     def _write(self, *, even_if_empty: bool = False) -> None:
-        """Write all completely received commands. If that fails, they stay buffered.
+        """Write the buffered entries to the log file, up to the last complete command.
 
-        Waiting for whole commands keeps a staged write set in the same file as its transaction.
+        If the write fails, they stay buffered. Waiting for complete commands keeps a staged write
+        set in the same file as its transaction.
         """
         end = whole_count(self._fresh)
         if not end and not even_if_empty:
@@ -320,7 +321,7 @@ class LogArchiver:
 
 
 def _needs_backup(payload: bytes) -> bool:
-    """Whether a command may build on entries from before the last backup."""
+    """Whether a command calls for a new backup, as it may depend on entries before the last one."""
     if class_of(payload) is MoveAdvanced:
         command = decode(payload)
         return isinstance(command, MoveAdvanced) and command.manifest is not None
@@ -343,7 +344,7 @@ def _without_passwords(entries: list[Entry]) -> list[Entry]:
 
 
 def _with_entries(head: LogHead, entries: list[Entry]) -> LogHead:
-    """The head of a log file after ``entries`` have been added to it."""
+    """The header of a log file after ``entries`` have been added to it."""
     if not entries:
         return head
     times = [command.time_ms for command in CommandAssembler().of(entries) if command.time_ms]

@@ -1,8 +1,9 @@
 """Drops a lost group, and restores its databases into other groups: ``restore --lost_group``.
 
 The archive is replayed before anything changes. DROP GROUP ... FORCE then leaves each database
-empty and stopped in another group, with the option ``lostGroup``. It is started when its graph has
-arrived. So no client sees it empty, and a second run goes on where the first one has failed.
+empty and stopped in another group, with the option ``lostGroup``. A database is started only after
+its graph is uploaded. So no client sees it empty, and a second run resumes where the first one
+failed.
 
 Names, aliases, settings and privileges were not lost, and are not taken from the archive.
 """
@@ -48,7 +49,9 @@ class _ArchivedDatabase:
 
     record: DatabaseRecord
     state: SavedBackup
-    has_left: bool  # the database has moved out of that group, and this is its graph at that time
+    # Whether the database has moved out of the group. If so, ``state`` has its graph as of the
+    # move.
+    has_left: bool
 
 
 class GroupArchive(ExitStack):
@@ -77,7 +80,7 @@ class GroupArchive(ExitStack):
         return end
 
     def find(self, present: DatabaseRecord) -> _ArchivedDatabase | None:
-        """The newest state of one of the cluster's databases, which may have been renamed since."""
+        """Find the newest archived state of a database, even if it has been renamed since."""
         found = self._newest(present)
         # If the database's move into this group was not archived, look for its graph in the log of
         # its previous group.
@@ -136,7 +139,9 @@ def restore_lost_group(
 
 
 def _databases(run: Run) -> Iterator[DatabaseRecord]:
-    """The cluster's databases. The time of its creation identifies each one in the archive."""
+    """Yield the cluster's databases with their creation times, which identify them in the
+    archive.
+    """
     rows = run(SYSTEM_DATABASE, "SHOW DATABASES YIELD name, creationTime", {})
     times = {name: created.to_native() for name, created in rows if created is not None}
     for record in (one for one in read_directory(run) if one.name in times):

@@ -1,14 +1,15 @@
-"""The blocks that the backups in one folder share::
+"""Pack files, which store the data blocks that the backups in one folder share::
 
     rayft-20261224T060000Z.backup                     lists the blocks of each graph by name
     blocks/20261224T060001.123456-5f5580e9.pack       records (``storage/packed_blocks.py``)
-    blocks/20261224T060001.123456-5f5580e9.index      the name and the length of each of them
+    blocks/20261224T060001.123456-5f5580e9.index      the name and the length of each record
 
-These files never change. A backup does not say where a block lies, so pruning can move blocks
-without touching a backup. An index is written after its pack and deleted before it, so an index
-without a pack shows that the pack was lost. A pack without a sound index is read instead.
+These files never change. A backup does not record which pack holds a block, so pruning can move
+blocks without touching a backup. An index is written after its pack and deleted before it, so an
+index without a pack shows that the pack was lost. If an index is missing or damaged, the pack
+itself is scanned.
 
-A block may be in several packs. The newest sound copy counts.
+A block may be in several packs. The newest intact copy is used.
 """
 
 from __future__ import annotations
@@ -65,10 +66,11 @@ class Packs:
 
     def __init__(self, location: Location) -> None:
         self._location = location
-        self.places: dict[str, list[RecordLocation]] = {}  # by pack, the oldest first
-        self.troubles: dict[str, str] = {}  # the known damage of each pack
+        # The locations of each pack's blocks, keyed by pack name, the oldest pack first.
+        self.places: dict[str, list[RecordLocation]] = {}
+        self.troubles: dict[str, str] = {}  # each pack's problem, such as "is missing"
         self.unfinished: list[str] = []  # partial files, still being written or left by a crash
-        # The copies of each block by its name, the preferred copy first.
+        # Maps a block's name to the locations of its copies, the preferred copy first.
         self._copies: dict[bytes, list[RecordLocation]] = {}
         self._sizes: dict[str, int] = {}
         self._cold: set[str] = set()
@@ -127,7 +129,7 @@ class Packs:
             return b""
 
     def copies(self, name: bytes) -> Sequence[RecordLocation]:
-        """The places of a block's copies, the preferred one first."""
+        """The locations of a block's copies, the preferred one first."""
         return self._copies.get(name, ())
 
     def find_cold(self) -> None:
@@ -139,7 +141,7 @@ class Packs:
         self.troubles |= dict.fromkeys(self._cold & self.places.keys(), COLD)
 
     def verify(self, pack: str) -> None:
-        """Read a pack, and enter it into ``troubles`` unless all its blocks are sound."""
+        """Verify all blocks of a pack, and record the pack in ``troubles`` if any is damaged."""
         data = self._read_file(pack)
         if not all(_sound(place, data, 0) for place in self.places[pack]):
             self.troubles.setdefault(pack, "is damaged")
@@ -160,7 +162,7 @@ class Packs:
     def read_places(
         self, places: Iterable[RecordLocation]
     ) -> Iterator[tuple[RecordLocation, PackedBlock | None]]:
-        """Yield each place with its block, or with None if that cannot be read or is damaged."""
+        """Yield (location, block) pairs. The block is None if it is unreadable or damaged."""
         for run in _runs(sorted(places)):
             start, end, data = run[0].offset, run[-1].offset + run[-1].length, b""
             with suppress(BackupRefused):
@@ -218,7 +220,10 @@ def _runs(places: Sequence[RecordLocation]) -> Iterator[list[RecordLocation]]:
 
 
 def _sound(place: RecordLocation, data: bytes, start: int) -> PackedBlock | None:
-    """The block at ``place``, or None if damaged. ``data`` is the pack from offset ``start``."""
+    """Extract and verify the block at ``place``, or return None if it is damaged.
+
+    ``data`` holds the bytes of the pack from the offset ``start`` on.
+    """
     with suppress(CorruptionError):
         offset = place.offset - start
         for block in split_records(data[offset : offset + place.length]):
@@ -229,9 +234,10 @@ def _sound(place: RecordLocation, data: bytes, start: int) -> PackedBlock | None
 
 
 class PackWriter:
-    """Writes blocks to new packs, each of which is read back. Raises ``BackupRefused``.
+    """Writes blocks to new packs, and verifies each pack by reading it back.
 
-    ``renew`` is called before each pack is written.
+    ``renew`` is called before each pack is written, to renew the lease. Methods raise
+    ``BackupRefused``.
     """
 
     def __init__(self, location: Location, renew: Callable[[], None]) -> None:

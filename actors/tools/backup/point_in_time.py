@@ -1,13 +1,13 @@
-"""Restoring databases to a moment: a backup, and the archived log after it (``log_archive.py``).
+"""Point-in-time restore: loads a backup, and replays the archived log (``log_archive.py``).
 
 A cluster's log files form *chains*, in which each file continues where the previous ones end. A
 backup that a chain continues from can be rolled forward to any later moment in the chain.
 ``plan_restore`` finds the newest backup from before the moment, and ``replay`` applies the log to
 it, as a server does at startup.
 
-The times in the log are those of the leaders' clocks, which differ a little, and may be set. So the
-log is cut where it fits best: most commands before the cut are from before the moment, and most
-after it are not.
+The log's timestamps come from the leaders' clocks, which differ slightly and may be adjusted, so
+the timestamps may be out of order. The replay therefore stops at the index (the *cut*) that puts
+the fewest commands on the wrong side of the requested time.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class ReplayStopped(BackupRefused):
 
 
 class _DamagedLog(BackupRefused):
-    """A log file has a sound head, and damaged entries."""
+    """A log file has an intact header, but damaged entries."""
 
     def __init__(self, text: str, head: LogHead) -> None:
         super().__init__(text)
@@ -111,7 +111,7 @@ class Chain:
 
 
 def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
-    """Group the heads of all log files, in the order of their names, into chains."""
+    """Group log files into gapless chains. ``heads`` holds (name, header) pairs in name order."""
     chains: list[Chain] = []
     for name, head in heads:
         chain = next((one for one in reversed(chains) if one.cluster_id == head.cluster_id), None)
@@ -134,7 +134,7 @@ class RestorePlan:
     after: int
     made: datetime
     files: tuple[tuple[str, LogHead], ...]
-    cluster_id: str = ""  # the id in the log, which identifies the group
+    cluster_id: str = ""  # the cluster id in the log files, which identifies the Raft group
 
 
 def plan_restore(
@@ -160,14 +160,14 @@ def plan_restore(
 
 
 def _up_to(files: list[tuple[str, LogHead]], moment: datetime) -> list[tuple[str, LogHead]]:
-    """Drop the last log files if they hold only what came after ``moment``."""
+    """Drop trailing log files that hold no commands, or only commands later than ``moment``."""
     while files and (not files[-1][1].count or _moment(files[-1][1].earliest_ms) > moment):
         files.pop()
     return files
 
 
 def spans_text(chains: Sequence[Chain], names: Sequence[str]) -> str:
-    """Describe for the user the time ranges that the log files cover, by their headers."""
+    """Describe for the user the time ranges that the log files cover, based on their headers."""
     spans = []
     for chain in chains:
         made = [moment for name, (_, moment) in chain.backups.items() if name in names]
@@ -179,7 +179,10 @@ def spans_text(chains: Sequence[Chain], names: Sequence[str]) -> str:
 
 
 def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) -> int:
-    """The log index after which to cut for ``moment``, given the commands' (index, time)."""
+    """Return the last log index to replay in order to restore the state at ``moment``.
+
+    ``commands`` holds the (index, time in ms) of each command after the index ``after``.
+    """
     moment_ms = (moment - _moment(0)) // _MILLISECOND
     cut, score, best = after, 0, 0
     for index, time_ms in commands:
@@ -255,7 +258,7 @@ def _stage_earlier_parts(replica: Replica, location: Location, plan: RestorePlan
 
 
 def _cut(location: Location, plan: RestorePlan, moment: datetime) -> int:
-    """Find the index after which to cut the log, reading only the files that may matter."""
+    """Find the last log index to replay for ``moment``, reading only the files that may matter."""
     files = plan.files
     early = list(takewhile(lambda file: _moment(file[1].latest_ms) <= moment, files))
     begin = max(len(early) - 1, 0)

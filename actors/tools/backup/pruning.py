@@ -1,8 +1,9 @@
 """Frees the space of the blocks that no backup in a folder needs any more.
 
-A pack is *doomed* if too little of it is needed, or if it is one of many small ones. The blocks
-that are needed are first copied to a new pack. So the packs take at most a third more than the
-backups need, and a crash at any point leaves only copies that the next pruning removes.
+A pack is marked for deletion (*doomed*) if too few of its bytes are still needed, or if it is one
+of many small packs. Its needed blocks are first copied to a new pack. So the packs take at most a
+third more space than the backups need, and a crash leaves only duplicates, which the next pruning
+removes.
 
 A backup in progress has no file yet that lists its blocks. So nothing is deleted while another
 lease is alive, or if a new backup has appeared since the block lists were read (``leases.py``).

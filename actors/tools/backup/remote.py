@@ -1,13 +1,13 @@
 """A folder of backups at a URL, reached by fsspec. There are two kinds of storage.
 
 An *object store* (S3, GCS, Azure) has no folders, replaces an object atomically, and has a client
-that threads may share and that reconnects by itself. Asking it for a folder would create a bucket.
-It renames by copying and deleting, and a policy may forbid deleting. So nothing is renamed there.
-A backup that replaces another is checked under another name, and then copied.
+that threads may share and that reconnects by itself. A request to create a folder would create a
+bucket. It renames by copying and deleting, and a policy may forbid deleting. So nothing is renamed
+there. A backup that replaces another is checked under another name, and then copied.
 
-A *file server* (SFTP, FTP) needs its folders made, and overwrites a file in place, so a file is
-written under another name and renamed. Its connection serves one thread at a time, and is dead for
-good after any failure. Only OpenSSH's rename replaces a file. Elsewhere the old file is first
+A *file server* (SFTP, FTP) needs its folders to be created, and overwrites a file in place, so a
+file is written under another name and renamed. Its connection serves one thread at a time, and is
+unusable after any failure. Only OpenSSH's rename replaces a file. Elsewhere the old file is first
 renamed to ``NAME.replaced``, and counts as ``NAME`` while that is missing.
 """
 
@@ -67,7 +67,7 @@ T = TypeVar("T")
 
 
 class RemoteFolder:
-    """A ``Location`` at a URL. A backup goes through a local temporary file."""
+    """A ``Location`` at a URL. Backups are staged in a local temporary file."""
 
     def __init__(self, url: str) -> None:
         self._connections = _Connections(url)
@@ -196,7 +196,10 @@ class RemoteFolder:
 
     @contextmanager
     def _staged(self, files: Any, name: str, unfinished: str) -> Iterator[str]:
-        """Yield a path to write to. The file has its final name if the block succeeds."""
+        """Yield a path to write to.
+
+        If the ``with`` block succeeds, the file ends up as ``name``.
+        """
         final = f"{self._path}/{name}"
         part = f"{self._path}/{unfinished}"
         if _is_object_store(files) and _may_exist(files, final):
@@ -228,7 +231,7 @@ class RemoteFolder:
                 files.mv(part, final)
         except BaseException as error:
             if not isinstance(error, TimeoutError):
-                with suppress(Exception):  # the first error is the one to show
+                with suppress(Exception):  # do not mask the original error
                     files.rm_file(part)
             raise
 
@@ -262,7 +265,7 @@ class _Connections:
         self._lock = threading.Lock()
         self._slots = threading.BoundedSemaphore(CONNECTIONS_MAX)
         self._idle: list[Any] = []
-        self._shared: Any = None  # set only for an object store
+        self._shared: Any = None  # for an object store, the client that all threads share
         self._options: dict[str, Any] = {"skip_instance_cache": True}
         if self.is_sftp:
             limits = ("timeout", "banner_timeout", "auth_timeout")
@@ -392,7 +395,7 @@ def _is_object_store(files: Any) -> bool:
 
 
 def _may_exist(files: Any, path: str) -> bool:
-    """False only if the store says that nothing is there."""
+    """Whether ``path`` may exist. If permission to check is denied, the answer is True."""
     files.invalidate_cache()
     try:
         with suppress(PermissionError):
@@ -403,7 +406,7 @@ def _may_exist(files: Any, path: str) -> bool:
 
 
 def _kind(files: Any, path: str) -> str:
-    """Either "file" or "directory"; empty if nothing is known to be there."""
+    """Return "file" or "directory" for a path, or "" if it is missing or access is denied."""
     try:
         return str(files.info(path)["type"])
     except (FileNotFoundError, PermissionError):

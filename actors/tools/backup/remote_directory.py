@@ -1,4 +1,4 @@
-"""Reads a cluster's directory of databases as a client, and writes statements that change it."""
+"""Reads a cluster's list of databases as a client, and builds statements that change it."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def further_groups(session: Session) -> list[int]:
 
 
 def read_directory(run: Run) -> DatabaseDirectory:
-    """Read the databases with SHOW DATABASES. They are numbered here, not as on the servers.
+    """List the databases with SHOW DATABASES. Their numbers are local, not the servers' own.
 
     ``run`` must return records with keys. Earlier releases lack some of the columns.
     """
@@ -86,7 +86,10 @@ def read_directory(run: Run) -> DatabaseDirectory:
 
 
 def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Iterator[str]:
-    """The statements that change ``$name`` from ``present`` to ``wanted``, except for aliases."""
+    """Yield the statements that change a database's settings from ``present`` to ``wanted``.
+
+    The statements take the database as the parameter ``$name``. Aliases are not covered.
+    """
     if wanted.language != present.language:
         yield f"ALTER DATABASE $name SET DEFAULT LANGUAGE CYPHER {wanted.language:d}"
     for option, has, wants in (
@@ -111,8 +114,9 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
 
 
 def alias_statement(present: DatabaseDirectory, alias: str) -> str:
-    """The statement that points ``$alias`` at ``$name``; OR REPLACE, being slower, only if
-    needed.
+    """Build the statement that points ``$alias`` at the database ``$name``.
+
+    OR REPLACE is slower, so it is used only if the alias's name is taken.
     """
     return f"CREATE {'OR REPLACE ' if present.named(alias) else ''}ALIAS $alias FOR DATABASE $name"
 

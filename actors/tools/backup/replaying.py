@@ -1,7 +1,7 @@
 """The state machine that applies an archived log to a backup, and writes the result as a backup.
 
-It keeps branches only on request. A branch that begins in a state from before the backup cannot be
-rebuilt; it is left out and named, so that it does not stand in the way of the databases.
+Branches are replayed only on request. A branch that was created from a state older than the backup
+cannot be rebuilt. It is omitted and reported, so that the databases can still be restored.
 
 In a cluster with several groups, one group is replayed, and the result is that group's part of the
 backup (``joining.py``). The part also has the last state of each database that moved to another
@@ -45,7 +45,7 @@ __all__ = ["ReplayedBackup"]
 
 
 class ReplayedBackup(Replica):
-    """The databases of a backup, loaded into ``scratch``. Raises ``BackupRefused``.
+    """A replica that starts from a backup, loaded into ``scratch``. Raises ``BackupRefused``.
 
     If the backup has several groups, ``cluster_id`` selects one by the id in its log.
     """
@@ -61,7 +61,7 @@ class ReplayedBackup(Replica):
         self._scratch = scratch
         manifest, directory = contents.manifest, contents.directory
         self._keeps_branches = bool(branches and manifest and manifest.holds.branches)
-        # The branches that the log creates and the replay omits, by number.
+        # The names of the branches that the replay cannot rebuild, keyed by database number.
         self.omitted_branches: dict[int, str] = {}
         # The last graphs of each database that moved to another group, and of its branches.
         self._departed: dict[int, dict[DatabaseRecord, Root]] = {}
@@ -143,7 +143,7 @@ class ReplayedBackup(Replica):
         return structs.replace(known, stored=stored)
 
     def file(self, moment: datetime) -> Iterator[bytes]:
-        """The bytes of a backup file with the present state, which is that of ``moment``."""
+        """Serialize the replayed state as a backup file, with ``moment`` as its creation time."""
         databases, made, manifest = self.databases, self._contents.head, self._contents.manifest
         place = LogPlace(self.applied_index, self.applied_term or made.term, made.cluster_id)
         created = moment.astimezone(UTC).replace(tzinfo=None).isoformat()

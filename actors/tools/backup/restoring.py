@@ -2,8 +2,8 @@
 
 Everything that can be foreseen is checked before the first change. Then each database is created if
 it is missing, and gets its denials. Then its graph is replaced atomically, together with its
-branches. Users come last, so that no program logs on to half a cluster. A database that the backup
-lacks is left alone.
+branches. Users come last, so that no program logs on to a partly restored cluster. A database that
+the backup lacks is left alone.
 
 Settings and aliases come from the backup if all of a cluster's databases are restored, or if a
 database has to be created. A copy under another name gets no aliases, and is online and writable.
@@ -166,7 +166,7 @@ def _left_out(contents: BackupContents, choice: RestoreChoice) -> Iterator[str]:
 
 
 class _RestoreRun:
-    """One restore, and how far it has come."""
+    """The steps and the progress of one restore."""
 
     def __init__(
         self, contents: BackupContents, run: Run, choice: RestoreChoice, progress: ShowProgress
@@ -184,7 +184,8 @@ class _RestoreRun:
         self.access.note_databases(self._present)
         # Maps each name and alias in the cluster to the name of its database.
         self.existing = {name: each.name for each in self._present for name in each.names}
-        self._branches: dict[int | None, list[DatabaseRecord]] = {}  # by parent
+        # The branches to restore, keyed by the number of their parent database.
+        self._branches: dict[int | None, list[DatabaseRecord]] = {}
         for branch in contents.manifest.branches if contents.manifest and choice.branches else ():
             self._branches.setdefault(branch.parent, []).append(branch)
         self.done: list[str] = []
@@ -194,7 +195,9 @@ class _RestoreRun:
         self.remarks: list[str] = []
 
     def check(self) -> None:
-        """Raise if a name is taken, or if a database cannot take its graph."""
+        """Raise if a name conflicts with an alias or database, or the cluster refuses the
+        restore.
+        """
         for record, name in self.targets.items():
             holder = self.existing.get(name)
             if holder not in (None, name) and not self._choice.target:
@@ -279,7 +282,7 @@ class _RestoreRun:
             return
         try:
             self._command(SET_FALLBACK)
-        except Exception as error:  # the graph is restored, and the command must say so
+        except Exception as error:  # the graph is already restored, so only add a remark
             reason = ErrorText.from_error(error).reason
             self.remarks.append(
                 f"the option fallback of neo4j was not set ({reason}). An upgrade from a "
@@ -314,7 +317,7 @@ class _RestoreRun:
         self._run(SYSTEM_DATABASE, statement, parameters)
 
     def progress_text(self, error: Exception) -> str:
-        """Say what was done before an error."""
+        """Build an error message that also lists the changes made before the error."""
         empty = [name for name in self.created if name not in self.done]
         done = f" ({listed(self.done)})" if self.done else ""
         text = f"{ErrorText.from_error(error).reason}. Restored before that: {len(self.done):,} of "
@@ -326,7 +329,7 @@ class _RestoreRun:
 
 
 def _targets(contents: BackupContents, choice: RestoreChoice) -> Mapping[DatabaseRecord, str]:
-    """The chosen databases of a backup, with their names in the cluster."""
+    """Map each database that is chosen from a backup to the name under which it is restored."""
     if choice.only.lower() == SYSTEM_DATABASE:
         if not choice.users or choice.target or choice.branches:
             raise BackupRefused("the database system has only users and roles. Use --users alone")

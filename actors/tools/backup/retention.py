@@ -1,13 +1,14 @@
-"""Decides which files ``--keep N`` deletes. It is a pure function of what the files say.
+"""Decides which files ``--keep N`` deletes, as a pure function of the files' metadata.
 
 **The invariant: a file is deleted only if it is replaced.** A run deletes a backup only if
 
-1. the same cluster made it, of the same selection of databases. A restored cluster is another one;
+1. the same cluster made it, of the same selection of databases. A restored cluster counts as a
+   different cluster;
 2. the same job made it: a schedule with the same interval, or else a single run;
-3. N newer backups of that job stay, not counting the extra ones that the log asked for; and
-4. each thing in it (every database, the users, the branches) is also in a backup that stays, and
+3. N newer backups of that job stay, not counting the extra ones that the log archiver requested;
+4. each item in it (every database, the users, the branches) is also in a backup that stays, and
    that is not of an earlier state; and
-5. it is not the last one from which the archived log of a missing or lost group leads on.
+5. it is not the last one from which the archived log of a missing or lost group continues.
 
 Only a run that archives the log deletes log files. For every job, it keeps the log between the
 job's oldest and newest backup. For any other backup, it keeps the log files that continue from it.
@@ -41,13 +42,14 @@ class RetentionPolicy:
 
     keep: int
     job: BackupJobKind = field(default_factory=BackupJobKind)
-    log_cluster_id: str = ""  # the id of the log that follows this run's backup; empty for none
+    # The cluster id of the archived log that continues from this run's backup, or "" if none does.
+    log_cluster_id: str = ""
     forget_dropped: bool = False  # do not keep a backup just for a database that was dropped
 
 
 @dataclass(frozen=True, slots=True)
 class RetentionVerdict:
-    """The files to delete, and sentences that say why more backups stay than were asked for."""
+    """The files to delete, and messages that explain why more than ``keep`` backups remain."""
 
     expired: list[str]
     reasons: list[str]
@@ -174,7 +176,10 @@ def _state_of(backup: BackupContents) -> tuple[int, ...]:
 
 
 def _things(backup: BackupContents) -> dict[Hashable, str]:
-    """Map the identity of each item in a backup to a description. Renaming keeps identity."""
+    """List the items in a backup (databases, users, branches), each with a text for messages.
+
+    A database's key stays the same when the database is renamed.
+    """
     things: dict[Hashable, str] = {}
     for record in backup.directory:
         uuid = record.uuid.replace("-", "") or backup.head.cluster_id

@@ -34,7 +34,7 @@ __all__ = ["GraphInFile", "GraphInPacks", "SavedBackup", "SavedGraph", "opened_s
 
 @dataclass(frozen=True, slots=True)
 class GraphInFile:
-    """A graph as a backup file of format 1, which can be read once."""
+    """A graph as the byte stream of a format 1 backup file. The stream can be read only once."""
 
     backup: str
     pieces: Iterator[bytes]
@@ -55,7 +55,7 @@ class GraphInFile:
 
 @dataclass(frozen=True, slots=True)
 class GraphInPacks:
-    """A graph whose blocks lie in a folder's packs. Its methods are those of ``GraphInFile``."""
+    """A graph whose blocks are stored in pack files. It has the same methods as ``GraphInFile``."""
 
     backup: str
     packs: Packs
@@ -88,11 +88,11 @@ SavedGraph = GraphInFile | GraphInPacks
 
 
 class SavedBackup:
-    """A backup whose file's checksums are verified. Everything here raises ``BackupRefused``.
+    """A backup file with verified checksums. All methods raise ``BackupRefused``.
 
     Args:
         path: the file, or a local copy of it.
-        name: what messages call it.
+        name: the backup's name in messages.
         location: where the file is kept; by default the directory of ``path``.
     """
 
@@ -131,7 +131,7 @@ class SavedBackup:
                 graph.load(scratch)
 
     def load(self, scratch: Scratch, numbers: Collection[int] | None = None) -> dict[int, Root]:
-        """Load and verify some or all graphs, by the numbers of their databases."""
+        """Load and verify some or all graphs, and return them keyed by database number."""
         scratch.graphs = {}
         for number, graph in self.graphs(numbers):
             scratch.graphs[number] = graph.load(scratch)

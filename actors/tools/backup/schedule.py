@@ -39,7 +39,8 @@ __all__ = ["BackupMetrics", "BackupSchedule"]
 # The delay before a failed backup is retried, unless the next one is due earlier.
 RETRY = timedelta(minutes=5)
 
-# Makes a backup of that name under a lease on the location, or raises ``BackupRefused``.
+# A function that makes a backup, given its file name, a lease on the location, and the kind of job.
+# It raises ``BackupRefused`` on failure.
 Make = Callable[[str, Lease, BackupJobKind], BackupHead]
 
 
@@ -66,7 +67,7 @@ class BackupMetrics:
                 ) from None
 
     def follow(self, archiver: LogArchiver) -> None:
-        """Also report how far an archiver has archived the log."""
+        """Add a gauge for the time up to which ``archiver`` has archived the log."""
         gauge = Gauge(
             "rayft_backup_log_timestamp_seconds",
             "Up to when the log of transactions is archived",
@@ -84,10 +85,10 @@ class BackupMetrics:
 
 
 class BackupSchedule:
-    """Makes backups on a schedule, and keeps the last ``keep`` of them, or all with 0.
+    """Makes backups on a schedule, and keeps the last ``keep`` of them (0 keeps all).
 
-    ``report`` is called with failures. ``archiver`` keeps the log beside the backups; it is
-    notified of each backup, and may ask for one at once. ``is_partial`` says whether the last
+    ``report`` is called with failures. ``archiver`` archives the log beside the backups; it is
+    notified of each backup, and may request an immediate one. ``is_partial`` says whether the last
     backup lacks a group, which the metrics count as a failure.
     """
 
@@ -190,7 +191,10 @@ class BackupSchedule:
         return wants and not self.failing
 
     def _first_due(self, every: timedelta) -> datetime:
-        """The due time that follows this schedule's newest backup. Raises ``BackupRefused``."""
+        """Compute when the next backup is due, from the time of this schedule's newest one.
+
+        Raises ``BackupRefused``.
+        """
         job = BackupJobKind(int(every.total_seconds()), self._archiver is not None)
         outlines = backup_outlines(self._location).readable
         backups = outlines.items()

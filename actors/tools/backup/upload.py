@@ -1,8 +1,9 @@
-"""Sends one graph after the other to a cluster, by the steps of ``RESTORE DATABASE``.
+"""Uploads graphs to a cluster one at a time, with ``RESTORE DATABASE BEGIN``, ``PART`` and ``END``.
 
-A graph goes as blocks, which servers write to their disks as they come. An image in a backup file
-is converted first. Only a cluster with servers of an earlier release is sent the image itself.
-The blocks of a graph's branches follow in the same upload, except for those that they share.
+A graph is sent as blocks, which the servers write to disk on arrival. A snapshot image in a backup
+file is first converted to blocks, unless the cluster has servers of an earlier release, which need
+the image. The blocks of a graph's branches follow in the same upload; shared blocks are not
+repeated.
 """
 
 from __future__ import annotations
@@ -38,7 +39,10 @@ RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]
 
 
 class Uploader:
-    """Restores graphs in one cluster. Methods raise ``BackupRefused``, and what ``run`` raises."""
+    """Restores graphs in one cluster.
+
+    Methods raise ``BackupRefused``, and the errors of ``run``.
+    """
 
     def __init__(
         self,
@@ -74,7 +78,7 @@ class Uploader:
     ) -> None:
         """Replace the graph of the database in which ``run`` runs statements.
 
-        ``branch_graphs`` has two graphs for each of the ``branches``: its base, and its own.
+        ``branch_graphs`` holds two graphs for each branch: its base state, then its current state.
         """
         if self._takes_blocks is None or branches:
             self.check(run, branches)
@@ -121,7 +125,7 @@ class Uploader:
                 self._sent_bytes += len(data)
                 self._progress(self._sent_bytes, size if uuid is None else 0)
         except BaseException:
-            with suppress(Exception):  # the error that led here is the one to show
+            with suppress(Exception):  # do not mask the original error
                 run("RESTORE DATABASE CANCEL", {"restore": restore})
             raise
         run("RESTORE DATABASE END", {"restore": restore, "tops": json.encode(tops)})
@@ -157,7 +161,7 @@ def _send_part(run: RunStep, values: dict[str, Any]) -> None:
 
 
 def _parts(blocks: Iterable[PackedBlock]) -> Iterator[bytes]:
-    """Cut the records of blocks into the parts of a restore."""
+    """Batch the blocks' records into size-limited payloads for RESTORE DATABASE PART."""
     most, records, unpacked = limits.RESTORE_PART_BYTES_MAX, bytearray(), 0
     for block in blocks:
         if len(records) + len(block.record) > most or unpacked + block.size > UNPACKED_BYTES:

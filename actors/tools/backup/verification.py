@@ -22,7 +22,7 @@ __all__ = ["Restorable", "restorable_moments"]
 
 @dataclass(slots=True)
 class Restorable:
-    """The spans of time in which every moment can be restored, and what interrupts them."""
+    """The time ranges that a point-in-time restore can reach, and the reasons for the gaps."""
 
     spans: list[tuple[datetime, datetime]] = field(default_factory=list)
     gaps: list[str] = field(default_factory=list)  # the gaps that are not caused by a damaged file
@@ -38,7 +38,7 @@ class Restorable:
 def restorable_moments(
     location: Location, chains: Sequence[Chain], names: Sequence[str]
 ) -> Restorable:
-    """Replay the chains of log files on the backups with these names."""
+    """Find the restorable time ranges, by replaying the archived log on the backups ``names``."""
     found = Restorable()
     for chain in chains:
         reached = -1

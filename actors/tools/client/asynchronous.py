@@ -1,8 +1,9 @@
 """Runs a handle's blocking methods in threads, for ``await``.
 
-A handle's connections are blocking ones, which is fastest for a program that waits for one query.
-So a coroutine has its query run in a thread, and the event loop goes on. If the coroutine is
-cancelled, its statement is ended before the cancellation goes on (``interruption.py``).
+A handle uses blocking sockets, which are fastest for a program that waits for one query at a time.
+A coroutine therefore runs its query in a thread, so that the event loop is not blocked. If the
+coroutine is cancelled, its statement is terminated before the cancellation propagates
+(``interruption.py``).
 
 The number of concurrent queries and transactions is limited, so that a thousand coroutines do not
 need a thousand threads. A ``ConcurrencyLimit`` is also called a *lane*, and a slot in it a *turn*.
@@ -35,7 +36,8 @@ __all__ = ["Aside", "ConcurrencyLimit"]
 CALLS_MAX = 64
 # The limit on concurrent calls inside a transaction's block, apart from its own statements.
 NESTED_CALLS_MAX = 16
-# The longest wait behind other transactions' retries, which may be unrelated to this transaction.
+# Transactions retry one at a time. This limits the wait in that queue, because the transactions
+# ahead may be unrelated to the waiting one.
 RETRY_QUEUE_SECONDS_MAX = 3.0
 
 T = TypeVar("T")
@@ -121,7 +123,7 @@ class ConcurrencyLimit:
 
     @asynccontextmanager
     async def retries(self) -> AsyncIterator[Callable[[float], Awaitable[None]]]:
-        """Yield the function by which one transaction pauses before each of its retries.
+        """Yield a backoff function, which a transaction awaits before each of its retries.
 
         Transactions retry one at a time, each until it is done, and new ones wait meanwhile. If all
         conflicting transactions retried at once, only one would win each time, and some never
@@ -183,7 +185,7 @@ class Aside:
         return await self.lane().aside(work, at_once=at_once)
 
     def close(self) -> None:
-        """Have the threads end, without waiting for work that still runs."""
+        """Shut down the thread pool, without waiting for running work."""
         self._lane.threads.shutdown(wait=False)
 
 

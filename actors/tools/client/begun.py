@@ -1,4 +1,4 @@
-"""Who owns a transaction that the statement BEGIN has opened: a thread, or a task of asyncio.
+"""Tracks which thread or asyncio task owns each transaction opened by a BEGIN statement.
 
 The transaction keeps its connection until COMMIT or ROLLBACK, and only its owner's statements run
 in it. ``query("BEGIN")`` makes the thread the owner. If a task made that call, the thread's other
@@ -22,14 +22,14 @@ _Task = asyncio.Task[Any] | None
 
 
 class BegunTransaction(Protocol):
-    """An open transaction, as far as this module uses it."""
+    """The interface that this module needs from an open transaction."""
 
     def abort(self) -> None:
         """Roll the transaction back."""
 
 
 class _Owned:
-    """The transactions of one owner, by database."""
+    """The open transactions of one thread or task, keyed by database name."""
 
     def __init__(self) -> None:
         self.sessions: dict[str | None, BegunTransaction] = {}
@@ -47,13 +47,13 @@ class _OfThread(threading.local):
 
 
 class Begun:
-    """The transactions of one pool that BEGIN has opened. Thread-safe."""
+    """Tracks the transactions that BEGIN statements have opened in one pool. Thread-safe."""
 
     def __init__(self) -> None:
         self._reset()
 
     def _reset(self) -> None:
-        self.is_used = False  # BEGIN was run at some time
+        self.is_used = False  # whether BEGIN has ever been run
         self._process = os.getpid()
         self._of_thread = _OfThread()
         self._of_tasks: dict[_Task, _Owned] = {}

@@ -1,9 +1,8 @@
 """A client's Bolt connection over a blocking socket, for the Python handle.
 
-Requests go out as soon as they are known, answers are read when somebody wants them: greeting,
-login and the first query travel together, and so do a query and the request for its rows. Rows stay
-bytes until they are read. After a failure, or when a result is given up, a RESET is sent at once
-and its answer is skipped before the next request's.
+Requests are pipelined, and responses are read on demand: the handshake and the login are sent
+together, and so are RUN and PULL. Rows are decoded only when they are read. After a failure, or
+when a result is abandoned, RESET is sent at once, and its response is skipped later.
 
 When a connection is lost, ``ConnectionLost.sent`` says whether the request may have been executed.
 It is false only if nothing of the request has left this process.
@@ -169,7 +168,7 @@ class BoltConnection:
         self.before_sending: Callable[[], None] | None = None
         self.lost = False
         self.due_at = inf  # the deadline of the current query or transaction
-        self.user = 0  # the id of the thread that took it from the pool, or 0
+        self.user = 0  # the id of the thread that took this connection from the pool, or 0
         self._renews = False  # whether the login used a renewable token
         token, self._replaced_at = token_to_send(endpoint.token)
         try:
@@ -213,7 +212,7 @@ class BoltConnection:
     ) -> None:
         """Send RUN, and PULL for the first ``count`` rows (-1: all). Two answers follow.
 
-        Raises ``Refused``, and sends nothing, if the server would hang up on so large a message.
+        Raises ``Refused``, and sends nothing, if the message exceeds the server's size limit.
         """
         text, fields = _pack(query), _pack(extra)
         size = _HEAD_BYTES + len(text) + len(parameters) + len(fields)
@@ -379,7 +378,7 @@ class BoltConnection:
     def answer(self, body: bytes) -> dict[str, Any]:
         """Decode a SUCCESS message to its metadata.
 
-        Raises ``Refused`` or ``ConnectionLost`` for others.
+        Raises ``Refused`` or ``ConnectionLost`` for any other message.
         """
         message = unpack_message(body, self.dialect)
         if isinstance(message, Success):

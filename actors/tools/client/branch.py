@@ -21,7 +21,8 @@ from rayft.bolt import status as codes
 
 __all__ = ["BranchMethods", "create_branch", "open_branch"]
 
-# An exception keeps its conflicts in memory, and two bulk loads may have millions.
+# The limit on the merge conflicts that are fetched. ``MergeConflictError`` holds them in memory,
+# and two bulk loads can cause millions.
 CONFLICTS_MAX = 10_000
 _NAMED_MAX = 10  # the most branch names that an error message lists
 _EXPIRIES = "SHOW BRANCHES FROM $parent YIELD branch, expiresAt"

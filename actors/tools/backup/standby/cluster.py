@@ -1,4 +1,4 @@
-"""A standby for all databases of a cluster: one ``Standby`` for each, which take turns.
+"""Replicates all databases of a cluster to a standby, round-robin, with one ``Standby`` each.
 
 Every few seconds, the source's list of databases is read. Each new database is created on the
 standby and copied, and settings, aliases and denials are synchronized. The standby's copies are
@@ -65,17 +65,18 @@ from rayft.graph.errors import ErrorText
 
 __all__ = ["StandbyCluster"]
 
-# The pause after a round in which nothing was behind.
+# The pause after a pass over the databases in which none was lagging.
 POLL_SECONDS: Final = 0.25
 # The minimum pause between two reads of the source's list of databases. After a slow read, the
 # pause is ten times the duration of that read.
 DIRECTORY_SECONDS: Final = 5.0
-# After this time, a database that could not be followed is tried again.
+# The delay before the replication of a database is retried after a non-transient error.
 AGAIN_SECONDS: Final = 30.0
 # The interval for comparing a stopped source database with its copy. Even a stopped database can
 # change, through a restore.
 STOPPED_SECONDS: Final = 600.0
-# The standby gets a report this often, and whenever its problems change.
+# The interval between status reports to the standby cluster. A change in the list of problems is
+# reported at once.
 REPORT_SECONDS: Final = LATE_SECONDS / 3
 
 
@@ -83,8 +84,8 @@ class StandbyCluster:
     """Keeps the databases of one cluster up to date with those of another.
 
     Args:
-        source: a driver for the cluster that is followed, at ``address``.
-        target: a driver for the one that follows.
+        source: a driver for the source cluster, at ``address``.
+        target: a driver for the standby cluster.
         only: the one database to follow; empty for all.
     """
 
@@ -97,7 +98,7 @@ class StandbyCluster:
         self._only = only.lower()
         self._denials = Denials(source, target)
         self._standbys: dict[str, Standby] = {}
-        # The UUID of each database that was followed at the source.
+        # Maps the name of each database whose replication has begun to its UUID at the source.
         self._begun: dict[str, str] = {}
         self._outdated: dict[str, str] = {}  # why a database needs a new copy
         self._lags: dict[str, Lag] = {}
@@ -105,7 +106,7 @@ class StandbyCluster:
         self._report_due = 0.0
         self._round_ended = ""  # when the last pass over all databases ended
         self._confirmed = ""
-        # Databases that took over individually; --replace does not apply to them.
+        # Databases that were promoted one by one (take-over). --replace does not apply to them.
         self._taken_over: set[str] = set()
         # By database name: the last error, and the time of the next attempt.
         self._failed: dict[str, tuple[str, float]] = {}
@@ -114,7 +115,7 @@ class StandbyCluster:
         self._kept: set[str] = set()  # the standby's copies of databases that the source lacks
         # The databases whose group has no leader or was lost, each with a message that says so.
         self._leaderless: dict[str, str] = {}
-        self._cluster = ""  # the source's id
+        self._cluster = ""  # the id of the source cluster
         self._wanted = DatabaseDirectory(())
         self._directory_due = 0.0
         self._report: Callable[[str], None] = print
@@ -142,7 +143,7 @@ class StandbyCluster:
         self.note_trouble(failure)
 
     def note_trouble(self, reason: str) -> None:
-        """Tell the standby, if it answers, why nothing is followed at present."""
+        """Report to the standby cluster, if it is reachable, why replication is interrupted."""
         last = self._last
         if last and last.taken_over_at is None and last.source == self._address:
             since = f" (last reached at {self._round_ended})" if self._round_ended else ""
@@ -193,7 +194,7 @@ class StandbyCluster:
     # ----------------------------------------------------------------- one database
 
     def _try(self, record: DatabaseRecord) -> StandbyProgress | None:
-        """Replicate one batch for a database. Returns None if it is not followed at present."""
+        """Replicate one batch for a database. Returns None if it was skipped or has failed."""
         name = record.name
         _, again_at = self._failed.get(name, ("", 0.0))
         if time.monotonic() < max(again_at, self._compare_at.get(name, 0.0)):
@@ -319,8 +320,9 @@ class StandbyCluster:
             self._command(SET_FALLBACK)
 
     def _carry_denials(self, ours: DatabaseDirectory, known: Lag | None) -> None:
-        """Replicate the source's denials. ``known`` is the last problem, not to be reported
-        twice.
+        """Replicate the source's denials, and report any problem.
+
+        ``known`` is the previous problem, which is not reported again.
         """
         present = {(one.name, one.uuid) for one in ours}
         copies = {one.name for one in self._wanted if (one.name, one.uuid) in present}
@@ -334,7 +336,7 @@ class StandbyCluster:
         self._only, reports = only, exchange_reports(self._target)
         self._last = reports.get(only)
         last = self._last or reports.get("")
-        if last is None and self._cluster:  # the standby is too old to store reports
+        if last is None and self._cluster:  # the standby's release is too old to store reports
             last = self._new_report(self._cluster)
         check_source(self._source, self._target, self._new_report(cluster), last, self._confirmed)
         ended = {name for name, one in reports.items() if one.taken_over_at is not None}
@@ -436,6 +438,6 @@ def _without_leader(
 
 
 def _gist(report: StandbyReport) -> tuple[object, ...]:
-    """The fields of a report whose change must reach the standby at once."""
+    """Extract the fields of a report that trigger an immediate update when they change."""
     problems = {(lag.name, lag.reason) for lag in report.lags if lag.is_problem}
     return report.source_cluster_id, report.trouble, report.problem_count, problems

@@ -1,4 +1,4 @@
-"""A standby: a database that gets a copy of another cluster's, and then its transactions in order.
+"""Replicates one database to a standby: first a full copy, then its transactions in order.
 
 ::
 
@@ -15,8 +15,8 @@ applied twice.
 
 The source's followers are asked first, to spare its leader. But a follower may be dead, or behind
 the standby, so a failed request is retried at the leader. The position is always read from the
-standby's leader. If the source's leader cannot continue the copy, another copy is needed
-(``CopyOutdated``). A restore is atomic, so the old copy stays until the new one is whole.
+standby's leader. If the source's leader cannot supply the next transactions, a new full copy is
+needed (``CopyOutdated``). A restore is atomic, so the old copy stays until the new one is whole.
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ FETCH_ROWS: Final = 100
 # The timeout for a follower's answer. The gateway of a frozen server keeps the connection alive for
 # minutes.
 FOLLOWER_SECONDS_MAX: Final = 10.0
-# How long only the leader is asked after a follower fails. Each try at a dead one may cost a
-# timeout.
+# After a read from a follower fails, reads go only to the leader for this long. Each attempt on a
+# dead follower could cost a timeout.
 LEADER_ONLY_SECONDS: Final = 30.0
 
 _STATUS: Final = "CALL rayft.changes.status() YIELD mode, newest, following"
@@ -85,7 +85,7 @@ class CopyOutdated(NotFollowing):
 
 @dataclass(frozen=True, slots=True)
 class StandbyProgress:
-    """How many transactions the standby is behind, and for how many seconds already."""
+    """The standby's replication lag, in transactions and in seconds."""
 
     transactions: int
     seconds: float
@@ -96,11 +96,11 @@ class StandbyProgress:
 
 
 class Standby:
-    """Keeps a database of one cluster up to date with that of the same name in another.
+    """Replicates one database from a source cluster to the same name in a standby cluster.
 
     Args:
-        source: a driver for the cluster that is followed, at ``address``.
-        target: a driver for the one that follows.
+        source: a driver for the source cluster, at ``address``.
+        target: a driver for the standby cluster.
     """
 
     def __init__(
@@ -140,7 +140,10 @@ class Standby:
         return replace or not following
 
     def copy(self, source_id: str, report: Callable[[str], None], *, is_stopped: bool) -> None:
-        """Replace the graph by that of the source, which must be the cluster ``source_id``."""
+        """Copy the source's whole graph to the standby.
+
+        The source must have the id ``source_id``.
+        """
         self._check_source(source_id)
         if not is_stopped and self._row(self._source, _STATUS)[0] == "OFF":
             capture = "ALTER DATABASE $name SET OPTION txLogEnrichment 'DIFF'"
@@ -230,7 +233,10 @@ class Standby:
         return self._progress()
 
     def compare(self) -> StandbyProgress:
-        """Compare digests in place of ``step``: a stopped source database only serves backups."""
+        """Raise ``CopyOutdated`` if the digests of the source and the standby differ.
+
+        This replaces ``step`` for a stopped source database, which serves only backups.
+        """
         if self._digest(self._source) != self._digest(self._target):
             raise CopyOutdated("it was stopped at the source before all changes had come")
         return StandbyProgress(0, 0.0, self.applied)
@@ -300,7 +306,7 @@ class Standby:
             return read(session, FOLLOWER_SECONDS_MAX if mode == neo4j.READ_ACCESS else None)
 
     def _row(self, driver: neo4j.Driver, query: str) -> list[Any]:
-        """The only row of a query, from the leader."""
+        """Run a query on the leader, and return its only row."""
         with driver.session(database=self._database) as session:
             return session.run(query).single(strict=True).values()
 

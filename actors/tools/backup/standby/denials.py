@@ -1,8 +1,8 @@
 """Copies the source's DENY privileges to a standby, and reports those not enforced there.
 
-Users, roles and grants are each cluster's own. But a denial that the standby lacks would open data
-to somebody who could not read it before. Denials are added as a restore adds them
-(``auth/restored_access.py``), which changes nothing if they are there. None is ever taken away.
+Users, roles and grants are not replicated. Denials are, because without them a user could read data
+on the standby that is hidden at the source. They are added as in a restore
+(``auth/restored_access.py``), which is idempotent. Denials are never removed.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from rayft.bolt import status as codes
 
 __all__ = ["Denials"]
 
-# The standby's writes wait while its leader works through the databases of one request.
+# The batch size for sending denials. The standby's writes wait while its leader handles a batch.
 _DATABASES_PER_REQUEST: Final = 100
 _DENIALS: Final = "RESTORE DATABASE DENIALS"
 
@@ -34,7 +34,7 @@ _Run: TypeAlias = Callable[[str, dict[str, Any]], list[Any]]
 
 
 class Denials:
-    """Carries denials from one cluster to the one that follows it."""
+    """Copies DENY privileges from a source cluster to its standby."""
 
     def __init__(self, source: neo4j.Driver, target: neo4j.Driver) -> None:
         self._there = partial(run_statement, source, SYSTEM_DATABASE)

@@ -1,8 +1,8 @@
 """Promotes a standby so that it accepts writes, and reports which data it may lack.
 
-A take-over is never refused for being behind, and never waits for the source, which is usually
-lost. The standby's last reports say what was behind. A source that still answers is compared
-afterwards, with the positions that the databases had.
+A take-over is never refused because of replication lag, and never waits for the source, which is
+usually lost. The lag is taken from the standby's last reports. If the source is still reachable, it
+is compared afterwards with the change log positions that the standby had reached.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class TakenOver:
     """The result of a take-over: the databases that now accept writes."""
 
     sources: dict[str, str]  # the address of each database's former source
-    # For each copied database: a change identifier and its number.
+    # For each copied database: the identifier and the number of its newest transaction.
     positions: dict[str, tuple[str, int]]
     reports: list[StandbyReport]
 
@@ -80,7 +80,7 @@ def compare_with_source(
 ) -> list[Lag]:
     """Copy the source's latest denials, and return how far each database is behind the source.
 
-    ``has_all`` says that the standby was to follow all databases.
+    ``has_all`` is true if the standby was set up to replicate all databases.
     """
     lags = [lag] if (lag := Denials(source, target).carry(taken.positions)) else []
     for record in read_directory(partial(run_statement, source)):

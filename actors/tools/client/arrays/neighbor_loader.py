@@ -48,7 +48,10 @@ def seed_nodes(input_nodes: Any, node_ids: Array) -> tuple[Array, Array]:
 
 @dataclass(eq=False, repr=False, kw_only=True)
 class NeighborLoader:
-    """Each iteration is one epoch with new samples. ``Sampler.loader`` describes the batches."""
+    """Iterates over mini-batches, which ``Sampler.loader`` describes.
+
+    Each full iteration is one epoch, and draws new samples.
+    """
 
     sample: Callable[..., Subgraph]  # takes the ids of nodes, and ``seed``
     to_data: Callable[[Subgraph], Any]

@@ -29,7 +29,7 @@ Pages = Mapping[str, list[Array]]
 
 
 class Selection:
-    """The part of a graph that is read, and the time limit of each call."""
+    """Selects the labels, types and features to read as arrays, and holds each call's timeout."""
 
     def __init__(
         self,
@@ -104,7 +104,7 @@ class Selection:
 
 
 def joined_ids(pages: Sequence[Array]) -> Array:
-    """Pages of ids or positions as one new array of 64-bit integers."""
+    """Concatenate pages of ids or positions into a new int64 array."""
     return np.concatenate(pages, dtype=np.int64)
 
 

@@ -73,19 +73,19 @@ class BatchWriter:
         return _repeated(lambda: _finished(self._runner.run(text, parameters, options)))
 
     def write(self, text: str, parameters: dict[str, Any]) -> dict[str, Any]:
-        """Run a write that takes effect once, and return its summary. Raises as ``run`` does."""
+        """Run a write with a new idempotency key, and return its summary. Raises like ``run``."""
         options = QueryOptions(transaction_id=self._runner.new_name())
         self._begin(is_batch=True)
         return _repeated(lambda: self._runner.run(text, parameters, options).consume())
 
     def run_once(self, text: str) -> None:
-        """Run a statement that commits as it goes, and so is never sent again."""
+        """Run a statement without retries, because it commits part of its work while it runs."""
         self._begin(is_batch=True)
         with _as_refusal():
             _warn(self._runner.run(text, {}, QueryOptions()).consume())
 
     def transact(self, name: str, work: Callable[[Any], None]) -> None:
-        """Run ``work`` in a transaction that takes effect once."""
+        """Run ``work`` in a transaction with the idempotency key ``name``, retrying if needed."""
 
         def attempt() -> None:
             with Transaction._made(self._runner, QueryOptions(transaction_id=name)) as transaction:
@@ -102,7 +102,7 @@ class BatchWriter:
 
 
 class _HandleScriptTransaction:
-    """A transaction whose statements run to their end, and fail with ``Refusal``."""
+    """Wraps a transaction for scripts: consumes each result, and raises errors as ``Refusal``."""
 
     def __init__(self, transaction: Transaction) -> None:
         self._transaction = transaction

@@ -169,7 +169,10 @@ def _progress(rows: int) -> AbstractContextManager[Callable[..., None]]:
 
 
 def _checked(name: str, value: Any) -> Any:
-    """An argument's value in the type of its default. Raises ``TypeError``."""
+    """Validate a keyword argument, and convert its value to the type of its default.
+
+    Raises ``TypeError`` for an unknown name or a wrong type.
+    """
     if name not in _DEFAULTS:
         raise TypeError(
             f"import_files has no argument {name}; it has {', '.join(sorted(_DEFAULTS))}"
