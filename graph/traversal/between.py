@@ -99,7 +99,10 @@ class PairSearch:
 
 
 def _is_hub_beside(near: BreadthFirst, far: BreadthFirst) -> bool:
-    """Whether ``near`` starts at a hub, so that the small side ``far`` should expand first."""
+    """Whether the side ``far`` of a bidirectional search should expand before the side ``near``.
+
+    That is so if ``near`` starts at a high-degree node and ``far`` has reached few nodes.
+    """
     network = near.network
     if not isinstance(network, StoredNetwork) or far.numbers.count > network.narrow_nodes_max:
         return False

@@ -41,29 +41,30 @@ __all__ = [
 _PREPARING_WORK, FULL_SEARCH_WORK = 0.125, 4
 # A depth-limited search extrapolates its total work from the work so far, by at most this factor.
 _FORECAST_MAX = 8
-# A search that has reached this many nodes checks whether only a few of them lead to its ends. The
-# check is given up when it has taken ``_TRIMMING_WORK`` for each reached node.
+# A search that has reached ``_TRIMMED_NODES_MIN`` nodes searches backwards from its end nodes, to
+# prune the nodes that lead to none. The backward search is abandoned once it costs more than
+# ``_TRIMMING_WORK`` for each reached node.
 _TRIMMED_NODES_MIN, _TRIMMING_WORK = 4_096, 50
-# A lazy search reports its tree whenever that has grown by this factor.
+# A lazy search yields its partial tree each time the tree has grown by this factor.
 _GROWTH = 4
 _NARROW_NODE_BYTES, _WIDE_NODE_BYTES, _UNCHARGED_BYTES_MAX = 48, 24, 1 << 16
 _LEVEL_BYTES, _INCIDENT_BYTES, _LOGGED_STEP_BYTES = 100, 400, 96
 
 Level = list[int] | IntArray
-# The steps that led to a level. From plain Python, they are all steps of each node in the previous
-# level. From arrays, they are each new node's parent (an index into the previous level) and
-# relationship.
+# The edges by which a level was reached. After an expansion in plain Python, this lists all edges
+# of each node in the previous level. After a vectorized expansion, it has two arrays: each new
+# node's parent (an index into the previous level) and relationship.
 _Steps = list[Incident] | tuple[IntArray, IntArray]
 
 
 class _StepLog:
-    """All steps that a search has read, so that they need not be read again."""
+    """Records all edges that a search reads, to build a subgraph without reading them again."""
 
     def __init__(self, budget: SearchBudget) -> None:
         self._held = HeldMemory(budget)
         self._wide: list[Edges] = []
         self._nodes: list[int] = []
-        self._relationships: list[Sequence[int]] = []  # those of each of ``_nodes``
+        self._relationships: list[Sequence[int]] = []  # parallel to ``_nodes``
         self._ends: list[int] = []
 
     def add_narrow(self, nodes: list[int], incidents: list[Incident], ends: list[int]) -> None:
@@ -85,10 +86,10 @@ class _StepLog:
 
 
 class BreadthFirst:
-    """A search from some starts. Its ``frontier`` has the nodes that are ``depth`` steps away.
+    """A breadth-first search from one or more start nodes, advanced one level at a time.
 
-    ``numbers`` numbers the reached nodes in the order of their visit. Parent links are recorded
-    only ``with_paths``.
+    ``frontier`` has the nodes that are ``depth`` steps away. ``numbers`` numbers the reached nodes
+    in visiting order. Parent links are recorded only if ``with_paths`` is set.
     """
 
     __slots__ = (
@@ -124,7 +125,7 @@ class BreadthFirst:
         self._held: HeldMemory | None = None
 
     def is_narrow(self) -> bool:
-        """Whether the next step is tried in plain Python."""
+        """Whether to try expanding the frontier in plain Python, rather than with arrays."""
         has_few_nodes = len(self.frontier) <= self.network.narrow_nodes_max
         return has_few_nodes and self.depth >= self.network.narrow_depth_min
 
@@ -238,7 +239,7 @@ def _joined(parts: list[Edges]) -> Edges:
 
 
 def _flattened(levels: Sequence[Level]) -> IntArray:
-    """Join levels, with one conversion for each run of lists."""
+    """Concatenate the levels into one array. Consecutive lists are converted together."""
     arrays: list[Level] = []
     for kind, group in groupby(levels, type):
         run = [*group]
@@ -365,9 +366,9 @@ def reachable(
 
 
 def steps_within(network: Network, tree: SearchTree, depth: int) -> Iterator[Edges]:
-    """Yield all steps between a tree's nodes that start at a depth of less than ``depth``.
+    """Yield batches of the edges within ``tree.nodes`` whose source is shallower than ``depth``.
 
-    A step is (source, relationship, target), with nodes as indices into ``tree.nodes``.
+    A batch is (sources, relationships, targets), with nodes as indices into ``tree.nodes``.
     """
     numbers = NodeNumbers(network)
     numbers.add_new(tree.nodes)
@@ -398,8 +399,12 @@ def reached_subgraph(
 
 
 def leading_to(network: Network, ends: IntArray, work_max: int) -> IntArray | None:
-    """A superset of the nodes from which a walk leads to ``ends``; None if that takes long."""
-    back = network.without_rules().reversed()  # a rule might fail for a step that no walk takes
+    """Return a superset of the nodes that can reach one of ``ends``.
+
+    Returns None if the backward search would cost more than ``work_max``.
+    """
+    # A filter or weight might raise an error on an edge that no walk follows.
+    back = network.without_rules().reversed()
     search, work_max = BreadthFirst(back, ends), back.work + work_max
     while len(search.frontier):
         if back.work + back.frontier_node_work * len(search.frontier) > work_max:

@@ -28,11 +28,11 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["CheapestPaths"]
 
-# With a longer queue, arrays are faster than a heap.
+# Above this queue length, vectorized relaxation is faster than a binary heap.
 _QUEUE_MAX = 96
-# The heap settles this many nodes between two decisions about the method.
+# Dijkstra's algorithm settles this many nodes before the search considers another method.
 _NODES_AT_A_TIME = 16
-# SciPy's work for each node and entry of a subgraph, to prepare a search.
+# The cost of setting up a SciPy search, per node and edge of the subgraph.
 _PREPARING_WORK = 0.25
 # A subgraph with up to this many nodes plus edges is searched completely, not within a growing
 # radius. That costs about as much as the overhead of one more SciPy call.
@@ -45,19 +45,25 @@ _BLOCK_NODE_WORK, _BLOCK_NODE_BYTES = 10, 64
 
 
 class CheapestPaths:
-    """Searches one network up to ``cost_max``. Consecutive searches from one node share a tree."""
+    """Finds the cheapest paths that cost at most ``cost_max`` in one network.
+
+    The last shortest-path tree is cached for further searches from the same node.
+    """
 
     __slots__ = ("_backward", "_cost_max", "_last", "_last_pair", "network")
 
     def __init__(self, network: Network, cost_max: float = inf) -> None:
         self.network, self._cost_max = network, max(cost_max, 0.0)
-        # The source of the last search, its tree, and whether that has all nodes within reach.
+        # The cached last search: its source, its tree, and whether the tree is complete.
         self._last: tuple[int, SearchTree, bool] | None = None
         self._last_pair = -1, -1
         self._backward: CheapestPaths | None = None
 
     def route(self, source: int, target: int) -> tuple[PathRef, float] | None:
-        """A cheapest path with its cost. Consecutive routes to one target share a search, too."""
+        """Return a cheapest path and its cost, or None if there is no path.
+
+        Consecutive calls with the same target may share one backward search.
+        """
         shares_target = self._last_pair[1] == target and self._last_pair[0] != source
         self._last_pair = source, target
         # Search backwards from a repeated target only if the network has been copied to a subgraph,
@@ -72,7 +78,7 @@ class CheapestPaths:
             return None
         path = PathRef(back.nodes[::-1], back.relationships[::-1])
         nodes, ids = np.array(path.nodes), np.array(path.relationships, dtype=np.int64)
-        # Floats are added from the source on, so that the cost rounds as it does forwards.
+        # Sum the weights from source to target, so that the cost rounds as in a forward search.
         return path, self.network.weights(nodes[:-1], ids, nodes[1:]).cumsum()[-1:].sum().item()
 
     def tree(self, source: int, targets: IntArray | None = None) -> SearchTree:
@@ -94,7 +100,10 @@ class CheapestPaths:
         return tree
 
     def trees(self, sources: IntArray, targets: IntArray | None) -> Iterator[SearchTree]:
-        """The ``tree`` of each source. SciPy takes blocks of sources once that is cheaper."""
+        """Yield the shortest-path tree of each source.
+
+        The sources are searched one by one, until passing them to SciPy in batches is cheaper.
+        """
         network, done = self.network, 0
         saving = 0  # the work that batching the sources in SciPy would have saved so far
         while done < len(sources):
@@ -202,8 +211,9 @@ class _Dijkstra:
     ) -> None:
         self._network, self._cost_max = network, cost_max
         self._held = HeldMemory(network.budget)
-        self._targets = None if targets is None else set(targets.tolist())  # those not settled
-        # For each node met: its least cost so far, the node before it, and the relationship.
+        # The targets that are not settled yet.
+        self._targets = None if targets is None else set(targets.tolist())
+        # Maps each discovered node to (least cost so far, previous node, relationship).
         self._labels: dict[int, tuple[float, int, int]] = {source: (0.0, source, -1)}
         self._settled: list[int] = []
         # Among equal costs, targets come first, and then nodes in the order of their discovery.

@@ -35,7 +35,7 @@ _FIRST_NODES = 4_096
 def scipy_breadth_first(
     network: SubgraphNetwork, starts: IntArray, depth_max: int | None
 ) -> SearchTree:
-    """Search breadth first from distinct positions."""
+    """Search breadth first from ``starts``, which are distinct node positions in the subgraph."""
     _announce(network)
     from scipy.sparse import csgraph, csr_array
 
@@ -71,7 +71,9 @@ def scipy_breadth_first(
 
 
 def _depths(order: Positions, before: Positions, start_count: int, depth_max: int) -> IntArray:
-    """The depths of the first nodes of a breadth-first order, as far as ``depth_max``."""
+    """Return the depth of each node in the breadth-first ``order``, truncated after
+    ``depth_max``.
+    """
     children = np.bincount(before.take(order[start_count:]), minlength=len(before)).take(order)
     # In breadth-first order, if one level ends at index n, the next ends at ``start_count`` plus
     # the number of children of the first n nodes. ``following`` holds these running sums.
@@ -117,7 +119,9 @@ def scipy_dijkstra_block(
 
 
 def tree_of_costs(network: SubgraphNetwork, costs: FloatArray, before: Positions) -> SearchTree:
-    """The tree of the positions whose cost is finite. ``before`` has their predecessors."""
+    """Build the search tree of the nodes with a finite cost, given their predecessors
+    ``before``.
+    """
     reached = (costs < np.inf).nonzero()[0]
     links = partial(_links, network.subgraph, reached, before)
     route = partial(_route, network.subgraph, reached, before, network.budget)
@@ -153,5 +157,6 @@ def _entries_to(subgraph: Subgraph, before: Positions, nodes: IntArray) -> IntAr
     if subgraph.weights is not None:
         entries = entries.take(subgraph.weights.take(entries).argsort(kind="stable"))
     chosen = np.empty(len(before), dtype=np.int64)
-    chosen.put(subgraph.targets.take(entries[::-1]), entries[::-1])  # the last write stays
+    # Reversed, because the last write to a cell wins.
+    chosen.put(subgraph.targets.take(entries[::-1]), entries[::-1])
     return chosen.take(nodes)

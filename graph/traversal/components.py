@@ -16,7 +16,8 @@ __all__ = ["strong_components"]
 
 # Below this many nodes and edges, plain Python is faster than a call of SciPy.
 _SCIPY_SIZE_MIN = 400
-# Nodes without incoming edges are peeled off while a round leaves at most this share of the graph.
+# Peeling off the nodes without incoming edges must shrink the graph to at most this fraction of its
+# size. Otherwise Tarjan's algorithm is used.
 _REST_SHARE_MAX = 0.75
 _NODES_PER_CHECK = 4_096
 _ELEMENT_BYTES = 48
@@ -66,7 +67,7 @@ def _by_scipy(subgraph: Subgraph, sources: IntArray, budget: SearchBudget) -> In
     budget.before_rows(subgraph.size // 16)
     from scipy.sparse import csgraph, csr_array
 
-    # SciPy's search does not allow for parallel entries, so the repeated ones are left out.
+    # SciPy's search does not support parallel edges, so duplicates are removed.
     pairs = sources << 32
     pairs |= subgraph.targets
     pairs.sort()
@@ -92,7 +93,7 @@ def _by_tarjan(subgraph: Subgraph, budget: SearchBudget) -> IntArray:
     for root in range(count):
         if low[root]:
             continue
-        stack = [(root, offsets[root], 0)]  # a node, its next entry, and the number of its visit
+        stack = [(root, offsets[root], 0)]  # (node, its next edge, its visit number)
         while stack:
             node, entry, visit = stack.pop()
             if not visit:

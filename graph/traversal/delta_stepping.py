@@ -19,7 +19,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["NODE_BYTES", "delta_stepping"]
 
 NODE_BYTES = 32
-# If more nodes wait, a round takes only the cheaper half of them.
+# If more nodes than this are queued, a round expands only the cheaper half of them.
 _ROUND_NODES_MIN = 768
 
 

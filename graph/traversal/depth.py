@@ -23,8 +23,8 @@ def depth_first_trees(
 ) -> Iterator[tuple[SearchTree, int]]:
     """Yield ever larger trees in preorder, each with the index of its first new node."""
     incident, held, seen = network.incident, HeldMemory(network.budget), set[int]()
-    visits: list[tuple[int, int, int, int]] = []  # node, place of its parent, relationship, depth
-    table = np.zeros((4, 0), dtype=np.int64)  # the visits that have been reported
+    visits: list[tuple[int, int, int, int]] = []  # (node, parent index, relationship, depth)
+    table = np.zeros((4, 0), dtype=np.int64)  # the visits that were already yielded
     stack: list[tuple[int, Iterator[tuple[int, int]]]] = [(-1, iter([(-1, start)]))]
     while stack:
         parent, steps = stack[-1]

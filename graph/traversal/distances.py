@@ -42,7 +42,7 @@ def step_work(network: StoredNetwork, nodes: IntArray) -> int:
 
 
 class Distances:
-    """The distances to ``target`` in a network."""
+    """Computes lower bounds on the distances to ``target`` by an incremental backward search."""
 
     def __init__(self, network: StoredNetwork, target: int) -> None:
         self.target = target
@@ -56,7 +56,7 @@ class Distances:
         self._next_work = step_work(self._backward, np.array([target]))
 
     def at_least(self, nodes: IntArray) -> IntArray:
-        """A lower bound for each node; ``FAR`` if it is known to have no way to the target."""
+        """A lower bound on each node's distance; ``FAR`` if it is known not to reach the target."""
         numbers = self._numbers.find(nodes)
         return np.where(numbers < 0, self._beyond, self._ends.searchsorted(numbers, "right"))
 

@@ -49,7 +49,8 @@ _LEVEL_PAIRS = 512
 # deep searches, a quarter of that is enough.
 _ALONE_PAIRS = 8_192
 
-# Tests steps for many rows. It takes each step's input row, left node, relationship and right node.
+# A vectorized edge filter that depends on the input row. Its arguments are each edge's input row,
+# left node, relationship and right node. It returns a mask, or None if all edges pass.
 RowTest = Callable[[IntArray, IntArray, IntArray, IntArray], BoolArray | None]
 
 
@@ -60,7 +61,11 @@ def searches_max(root: GraphReads) -> int:
 
 @dataclass(frozen=True, slots=True)
 class Origins:
-    """Where searches begin: trails of equal length, whose relationships they must not use."""
+    """The starting points of a batch of searches.
+
+    Each search continues a trail, and must not reuse that trail's relationships (``used``). All
+    trails have the same length.
+    """
 
     rows: IntArray  # the input row of each trail
     nodes: IntArray  # the last node of each trail
@@ -85,10 +90,11 @@ class Origins:
 
 
 class Stepper:
-    """Takes steps for many rows, on paths of ``minimum`` to ``maximum`` steps.
+    """Expands the searches of many input rows, for paths of ``minimum`` to ``maximum`` steps.
 
-    ``network_of`` gives the network of one row. If the rows' networks differ, ``row_test`` applies
-    the rules of many rows at once. ``visited`` counts the pairs that all searches have reached.
+    ``network_of`` returns the network of one row. If the edge filter depends on the row,
+    ``row_test`` evaluates it for many rows at once. ``visited`` counts the (search, node) pairs
+    reached so far.
     """
 
     def __init__(
@@ -136,7 +142,7 @@ class Stepper:
                 yield owners[allowed], relationships[allowed], neighbours[allowed]
 
     def degree(self, nodes: IntArray, *, backwards: bool) -> int:
-        """The number of relationships that a step from all of ``nodes`` looks at."""
+        """The total degree of ``nodes``: how many relationships expanding them would read."""
         network = self._first.reversed() if backwards else self._first
         return sum([int(self.root.degree(nodes, *way).sum()) for way in network.ways])
 
@@ -150,7 +156,9 @@ class BatchCost:
         self._levels, self._pairs = 0, 0.0
 
     def add_level(self, pairs: int, searches: int) -> None:
-        """Count a level with ``pairs`` pairs, whose cost is shared by ``searches`` searches."""
+        """Record a level of ``pairs`` (search, node) pairs, whose cost ``searches``
+        searches share.
+        """
         self._levels += 1
         self._pairs += (_LEVEL_PAIRS + pairs) / max(searches, 1)
 
@@ -276,7 +284,8 @@ def _without(pairs: IntArray, others: IntArray) -> IntArray:
         return pairs
     if len(pairs) < _MERGED_PAIRS_MIN + len(others) // 4:
         return pairs.compress(others.take(others.searchsorted(pairs), mode="clip") != pairs)
-    # The lowest bit marks the new pairs. In the merged array, a known one follows its twin.
+    # Tag ``pairs`` with a low bit of 1 and ``others`` with 0. After the merge, a pair that occurs
+    # in both arrays directly follows its copy from ``others``.
     both = _merged(others << 1, pairs << 1 | 1)
     is_new = (both & 1).astype(np.bool_)
     is_new[1:] &= both[1:] - both[:-1] != 1
@@ -285,7 +294,7 @@ def _without(pairs: IntArray, others: IntArray) -> IntArray:
 
 
 def _merged(pairs: IntArray, others: IntArray) -> IntArray:
-    """Two ascending arrays as one. The stable sort merges sorted runs in linear time."""
+    """Merge two sorted arrays. The stable sort does that in linear time."""
     return np.sort(np.concatenate((pairs, others)), kind="stable") if len(pairs) else others
 
 
@@ -373,7 +382,7 @@ def _distances_alone(
 
 
 def _runs(keys: IntArray) -> list[slice]:
-    """The stretches of equal keys."""
+    """Return a slice for each run of consecutive equal keys."""
     cuts = ((keys[1:] != keys[:-1]).nonzero()[0] + 1).tolist()
     return [slice(*ends) for ends in pairwise([0, *cuts, len(keys)])] if len(keys) else []
 

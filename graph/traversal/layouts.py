@@ -35,14 +35,21 @@ _LAYOUTS_MAX = 16
 
 
 class Way(NamedTuple):
-    """Relationships of some types (None: all), followed "out", "in" or in "both" directions."""
+    """Which relationships a search follows.
+
+    ``direction`` is "out", "in" or "both". ``types`` is None for all types.
+    """
 
     direction: str
     types: tuple[str, ...] | None
 
 
 class Layout:
-    """A cache entry for a subgraph. ``debt`` is the work that searches have done without it."""
+    """A cache entry for a subgraph.
+
+    ``debt`` is the work that searches have done while the subgraph was missing. The higher it is,
+    the sooner a search builds the subgraph.
+    """
 
     __slots__ = ("__weakref__", "debt", "epochs", "subgraph")
 
@@ -52,7 +59,7 @@ class Layout:
         self.debt = 0
 
     def keep(self, subgraph: Subgraph) -> None:
-        """Cache a subgraph, if the process has room for it."""
+        """Cache ``subgraph``, if it fits within the process-wide memory limit for caches."""
         self.debt = 0
         if self.subgraph is None and COPIES.has_room(subgraph.size_bytes):
             self.subgraph = subgraph

@@ -30,7 +30,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["NarrowTrails", "StepAllowance", "TooManyStepsError", "simple_paths_between"]
 
 
-# With more trails of one length, arrays are faster.
+# Above this number of trails in one level, vectorized expansion is faster than plain Python.
 _TRAILS_MAX = 96
 _LOOKBACK_MAX = 512
 _TRAIL_BYTES, _EARLIER_STEP_BYTES = 200, 80
@@ -40,17 +40,20 @@ _UNPRUNED_STEPS_MAX = 256
 
 
 class TooManyStepsError(Exception):
-    """A listing has used up its ``StepAllowance``."""
+    """A path enumeration has exceeded its ``StepAllowance``."""
 
 
 class StepAllowance:
-    """Limits a plain listing, which is tried before a search that has a high fixed cost."""
+    """Limits the steps of a naive path enumeration, tried before a search with a costly setup."""
 
     def __init__(self, steps_max: int) -> None:
         self._steps_left = steps_max
 
     def incident(self, expander: Callable[[int], Incident], node: int) -> Incident:
-        """The steps of a node. Raises ``TooManyStepsError`` if they exceed the allowance."""
+        """Return the relationships and neighbours of ``node``, and deduct them from the allowance.
+
+        Raises ``TooManyStepsError`` if the allowance is exceeded.
+        """
         steps = expander(node)
         self._steps_left -= 1 + len(steps[0])
         if self._steps_left < 0:
@@ -98,7 +101,10 @@ class NarrowTrails:
         return np.array(self._origins[first:], dtype=np.int64)
 
     def advance(self, trails_min: int, length_max: int | None) -> tuple[IntArray, IntArray]:
-        """Add whole levels with about ``trails_min`` trails, and return their ends and lengths."""
+        """Extend the trails by whole levels, until about ``trails_min`` new trails exist.
+
+        Returns the end node and the length of each new trail.
+        """
         network, first_length = self._network, self.length + 1
         compact = network.compact(network.node_work * trails_min)
         start = NO_IDS if compact is None else compact.subgraph.positions(self.frontier)
@@ -150,7 +156,9 @@ class NarrowTrails:
         return nodes
 
     def _unchain(self) -> None:
-        """Move the trails of a chain into the lists that all other trails are in."""
+        """Move the trails in ``_chained`` into the general per-trail lists, such as
+        ``_parents``.
+        """
         for ids in self._chained:
             self._network.budget.check()
             first = len(self._parents)
@@ -167,7 +175,9 @@ class NarrowTrails:
         trails_min: int,
         length_max: int | None,
     ) -> tuple[IntArray, list[int]]:
-        """The ends of the next levels' trails, and the size of each level."""
+        """Extend the trails by some levels. Return the new trails' end nodes and each
+        level's size.
+        """
         if self._chained and not incident(frontier.item())[0]:
             return NO_IDS, [0]
         self._unchain()
@@ -215,7 +225,7 @@ class NarrowTrails:
         return place >= first
 
     def relationships_of(self, places: IntArray) -> list[IntArray]:
-        """All relationships of the trails at some places."""
+        """Return the relationship ids of each trail whose number is in ``places``."""
         known: dict[int, IntArray] = dict(enumerate(self._earlier))
         last, chained = len(self._parents) - 1, np.concatenate([NO_IDS, *self._chained])
         for wanted in distinct(np.minimum(places, last)).tolist():
@@ -235,7 +245,9 @@ class NarrowTrails:
 def simple_paths_between(
     network: Network, source: int, target: int, length_max: int
 ) -> Iterator[PathRef]:
-    """Yield all paths without a repeated node, depth first, taking a node's last step first.
+    """Yield all paths from ``source`` to ``target`` that repeat no node.
+
+    The search is depth first, and follows each node's relationships in reverse order.
 
     A small search runs without pruning. A larger one takes a step only if the target can still be
     reached within ``length_max``.
@@ -283,7 +295,7 @@ def _simple_paths(
         relationships, neighbours = incident(node)
         return zip(reversed(relationships), reversed(neighbours), strict=True)
 
-    path = {source: -1}  # each node with the relationship that leads to it
+    path = {source: -1}  # maps each node of the current path to the relationship that reached it
     stack = [steps_from(source)]
     while stack:
         network.count_narrow_step(0, 1)

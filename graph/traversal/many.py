@@ -31,16 +31,19 @@ _ENTRIES_MAX = 1 << 19
 _ENTRY_BYTES = 128
 _WALKS_MAX = 8_192
 _PROBES_MAX = 65_536
-# If all rows have an end in common, one complete search can serve them. This many of those rows
-# then cost as much as one row with a search of its own.
+# If all rows share their source or their target, one complete search can serve them all. The cost
+# estimate then counts this many rows as a single search.
 _ROWS_PER_SEARCH = 8
 
-# Walks, and for each the row that it belongs to.
+# The input row of each walk, and the walks.
 Found = tuple[IntArray, Walks]
 
 
 class _SearchSide(Frontiers):
-    """The searches from one end of all rows, with the steps by which they reached each node."""
+    """One side (forward or backward) of the bidirectional searches of all rows.
+
+    It records the edges by which each node was reached, so that paths can be reconstructed.
+    """
 
     __slots__ = ("_every", "levels", "of_row")
 
@@ -151,14 +154,14 @@ class _SearchSide(Frontiers):
 
 
 def _changes(values: IntArray) -> BoolArray:
-    """Where a value differs from the one before it."""
+    """Return a mask of the first value of each run of equal values."""
     changes = np.ones(len(values), dtype=np.bool_)
     changes[1:] = values[1:] != values[:-1]
     return changes
 
 
 class ManySearches:
-    """Finds one shortest path, or ``every`` one, for some ``rows`` of a stepper's chunk."""
+    """Finds shortest paths for a batch of input rows: one per node pair, or all if ``every``."""
 
     def __init__(self, stepper: Stepper, rows: IntArray, *, every: bool) -> None:
         self._stepper = stepper
@@ -170,7 +173,7 @@ class ManySearches:
         self.waiting = rows[:0]  # the abandoned rows, for which no path has been yielded
 
     def between(self, sources: IntArray, targets: IntArray) -> Iterator[Found]:
-        """The paths from each source to its target, which is another node."""
+        """Yield the shortest paths from each source to its target. The two nodes must differ."""
         stepper = self._stepper
         ahead, back = self._side(sources, backwards=False), self._side(targets, backwards=True)
         going, length = np.arange(len(sources)), 0

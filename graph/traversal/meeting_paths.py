@@ -1,4 +1,4 @@
-"""Pairs of paths that meet at a node, as single paths that ``best_first.py`` can rank.
+"""Joins two paths that meet at a node into one path, so that ``best_first.py`` can rank pairs.
 
 A joined path follows the first subgraph, crosses to a copy of its last node in the second subgraph,
 and follows that one backwards. Both parts have the real ids of the relationships, so a trail uses
@@ -18,7 +18,7 @@ from rayft.graph.traversal.subgraph import Subgraph
 
 __all__ = ["MeetingPaths"]
 
-# Stands for the relationship of the step from one subgraph to the other.
+# The placeholder relationship id of an edge that crosses from one subgraph to the other.
 _CROSSING = -1
 _ELEMENT_BYTES = 160
 

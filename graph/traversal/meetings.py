@@ -29,7 +29,10 @@ _ENTRIES_PER_CHECK = 1 << 14
 def meeting_nodes(
     subgraph: Subgraph, sources: tuple[int, int], minimum: int, budget: SearchBudget
 ) -> BoolArray:
-    """A mask of the positions at which paths of at least ``minimum`` steps, 0 or 1, can meet."""
+    """Return a mask of the nodes that both ``sources`` can reach by edge-disjoint paths.
+
+    Each path has at least ``minimum`` steps, which is 0 or 1.
+    """
     components = strong_components(subgraph, budget)
     found = _without_bottleneck(subgraph, components, sources, budget)
     for source in {*sources} if minimum else ():
@@ -77,7 +80,10 @@ def _without_bottleneck(
 def _label_component(
     labels: list[int], following: dict[int, list[tuple[int, int]]], budget: SearchBudget
 ) -> None:
-    """Propagate labels in a component, repeating while more nodes prove free of bottlenecks."""
+    """Propagate the bottleneck labels within one strongly connected component.
+
+    The pass is repeated until it finds no further node without a bottleneck.
+    """
     given = {node: labels[node] for node in following if labels[node] != _UNREACHED}
     while True:
         spread, freed, queue = given.copy(), [], [*given]

@@ -1,6 +1,7 @@
-"""A network is the graph as one search sees it: the steps that it may take, and their weights.
+"""The interface through which searches read the graph.
 
-Searches know nothing else of the graph. ``stored.py`` has the network that reads the store.
+A *network* consists of the edges (*steps*) that one search may follow, and their weights. Searches
+know nothing else of the graph. ``stored.py`` has the network that reads the store.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ __all__ = ["PIECE_ENTRIES_MAX", "Network", "SubgraphNetwork", "Upcoming", "Weigh
 WeightedSteps = tuple[Sequence[int], Sequence[int], Sequence[float]]
 Upcoming = Callable[[], Sequence[int]]
 
-# A step with arrays handles this many relationships at a time, unless one node has more.
+# A vectorized expansion reads this many relationships per batch, unless one node has more.
 PIECE_ENTRIES_MAX = 1 << 17
-# Steps in plain Python look at the deadline after this much work.
+# A search in plain Python checks the deadline at intervals of this many work units.
 _CHECK_WORK = 200_000
 _NARROW_STEP_WORK = 4_000
 # Importing SciPy takes a third of a second, so a search imports it only after this amount of work.
@@ -38,7 +39,10 @@ _IMPORT_WORK = 8_000_000
 
 
 class Network:
-    """The steps that a search may take. One statement uses it, in one state of the graph."""
+    """The graph as a search sees it: the edges (*steps*) that it may follow, and their weights.
+
+    A network belongs to one statement and one state of the graph.
+    """
 
     # A frontier within these limits counts as narrow, and is expanded in plain Python.
     narrow_nodes_max = 20
@@ -56,7 +60,7 @@ class Network:
 
     @property
     def incident(self) -> Callable[[int], Incident]:
-        """A function from one node to the relationships and neighbours of its steps."""
+        """A function that returns (relationships, neighbours) for the edges that leave a node."""
         raise NotImplementedError
 
     def weighted(self, node: int, upcoming: Upcoming = tuple) -> WeightedSteps:
@@ -71,7 +75,7 @@ class Network:
         raise NotImplementedError
 
     def neighbours(self, nodes: IntArray) -> Iterable[IntArray]:
-        """Yield only the neighbours of ``expand``."""
+        """Like ``expand``, but yield only the neighbours."""
         return (neighbours for _, _, neighbours in self.expand(nodes))
 
     def weights(self, here: IntArray, relationships: IntArray, there: IntArray) -> FloatArray:
@@ -79,7 +83,7 @@ class Network:
         return np.ones(len(relationships))
 
     def weighed(self, subgraph: Subgraph) -> Subgraph:
-        """A subgraph of this network's steps, with their weights."""
+        """Return a copy of ``subgraph`` with this network's weight for each edge."""
         weights = np.empty(len(subgraph.targets))
         for page, steps in subgraph.pages():
             self.budget.check()
@@ -91,7 +95,7 @@ class Network:
         raise NotImplementedError
 
     def without_rules(self) -> Network:
-        """A network that has at least the same steps, and evaluates no filter or weight."""
+        """Return this network without its filter and weights, so possibly with more edges."""
         return self
 
     def dense_bound(self) -> int | None:
@@ -99,21 +103,22 @@ class Network:
         return None
 
     def compact(self, more_work: int = 0) -> SubgraphNetwork | None:
-        """All steps as a subgraph, if that is at hand or the work so far justifies building it.
+        """Return a copy of the whole network in CSR arrays, or None if that does not pay off yet.
 
-        ``more_work`` is further work of the search, done elsewhere or about to be done.
+        The copy is returned if it is cached, or if the work so far justifies building it.
+        ``more_work`` is additional work of the search, done elsewhere or about to be done.
         """
         return None
 
     def count_narrow_step(self, nodes: int, entries: int) -> None:
-        """Count work in plain Python, and look at the deadline now and then."""
+        """Add the cost of a plain Python expansion to ``work``; check the deadline periodically."""
         self.work += _NARROW_STEP_WORK + self.node_work * nodes + 2 * ENTRY_WORK * entries
         if self.work >= self._check_at:
             self._check_at = self.work + _CHECK_WORK
             self.budget.check()
 
     def count_wide_step(self, entries: int) -> None:
-        """Count work with arrays, and look at the deadline."""
+        """Add the cost of a vectorized expansion to ``work``, and check the deadline."""
         self.work += ARRAY_STEP_WORK + ENTRY_WORK * entries
         self.budget.check()
 
@@ -148,7 +153,7 @@ class SubgraphNetwork(Network):
         return range(start, stop), self._targets[start:stop]
 
     def incident_ids(self, node: int) -> Incident:
-        """Like ``incident``, with the ids of the relationships in place of the entries."""
+        """Like ``incident``, but return relationship ids instead of edge indexes."""
         start, stop = self._offsets[node], self._offsets[node + 1]
         return self._ids[start:stop], self._targets[start:stop]
 
@@ -168,7 +173,7 @@ class SubgraphNetwork(Network):
             yield self.subgraph.targets.take(entries).astype(np.int64)
 
     def _entries(self, nodes: IntArray) -> Iterator[tuple[int, IntArray, IntArray]]:
-        """Yield batches of ``nodes``: the index of the first, their degrees, and their entries."""
+        """Yield, for each batch of ``nodes``: its start index, its degrees and its edge indexes."""
         offsets = self.subgraph.offsets
         starts = offsets.take(nodes).astype(np.int64)
         counts = offsets[1:].take(nodes) - starts
@@ -183,13 +188,13 @@ class SubgraphNetwork(Network):
         return np.ones(len(relationships)) if weights is None else weights.take(relationships)
 
     def reversed(self) -> SubgraphNetwork:
-        """The network of the transposed subgraph, which numbers its entries in its own way."""
+        """Return the network with all edges reversed. Its edge indexes differ from this one's."""
         if self._reversed is None:
             self._reversed = self.over(self.subgraph.transposed())
         return self._reversed
 
     def over(self, subgraph: Subgraph) -> SubgraphNetwork:
-        """A network with the same limits over another subgraph, whose memory it charges."""
+        """Wrap another subgraph in a network with the same budget, and charge for its memory."""
         network = SubgraphNetwork(subgraph, self.budget, is_isolated=self._is_isolated)
         network.held.add(subgraph.size_bytes)
         return network

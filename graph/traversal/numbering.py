@@ -27,7 +27,7 @@ _NODE_BYTES, _UNCHARGED_NODES_MAX = 120, 2_048
 
 
 class NodeNumbers:
-    """A set of nodes that only grows. The first node has the number 0."""
+    """An insert-only set of nodes, which numbers them from 0 in insertion order."""
 
     __slots__ = ("_charged", "_held", "_known", "_lookups", "_network", "_table", "count", "has")
 
@@ -66,7 +66,7 @@ class NodeNumbers:
     def add(self, nodes: IntArray) -> IntArray:
         """Add nodes, and return the sorted index of each new node's first occurrence."""
         table = self._table_for(len(nodes))
-        if table is None and len(nodes) > PIECE_ENTRIES_MAX:  # other threads must get their turn
+        if table is None and len(nodes) > PIECE_ENTRIES_MAX:  # split, so that other threads can run
             half = len(nodes) // 2
             return np.concatenate((self.add(nodes[:half]), half + self.add(nodes[half:])))
         if table is None:
@@ -104,7 +104,10 @@ class NodeNumbers:
             self._charged = self.count
 
     def _table_for(self, lookups: int) -> Positions | None:
-        """The array of numbers by id, or None. It is built once enough lookups justify it."""
+        """Return the array that maps node ids to numbers, or None while the dictionary is in use.
+
+        The array is built once enough lookups justify it.
+        """
         if self._table is not None:
             return self._table
         self._lookups += lookups

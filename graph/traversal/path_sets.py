@@ -1,4 +1,4 @@
-"""A set of paths, described by the subgraph in which they lie, and the numbers along them."""
+"""Represents a set of paths without enumerating them, and the values computed along them."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ __all__ = [
     "reached_mask",
 ]
 
-# An array of integers, of floats, or of objects if it has both or has None for null.
+# An array of integers or floats. Its dtype is ``object`` if it mixes both or has nulls (None).
 Numbers = npt.NDArray[Any]
 Unique = Literal["nodes", "nothing", "relationships"]
 UFUNCS: dict[str, np.ufunc] = {"+": np.add, "*": np.multiply, "min": np.minimum, "max": np.maximum}
-# Floats hold all integers below this.
+# A float represents every integer below this bound exactly.
 EXACT_FLOAT_MAX = 2.0**53
 
 
@@ -61,10 +61,10 @@ class PathSet:
     unique: Unique
     undirected: bool
     budget: SearchBudget
-    held: HeldMemory | None = None  # the charge for the subgraph and for working arrays
+    held: HeldMemory | None = None  # charges the subgraph and working arrays to the budget
 
     def hops_to_ends(self) -> FloatArray:
-        """The distance from each position to the nearest end; infinite if there is no way."""
+        """The distance from each node to the nearest end node; infinite if none is reachable."""
         return least_hops(self.subgraph.transposed(), self.ends.nonzero()[0], self.budget)
 
     def trimmed(self) -> PathSet:
@@ -123,7 +123,7 @@ def least_hops(
 
 
 def reached_mask(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> BoolArray:
-    """Which positions a walk from some start leads to."""
+    """Return a mask of the subgraph's nodes that are reachable from ``starts``."""
     tree = breadth_first_tree(SubgraphNetwork(subgraph, budget), starts, with_paths=False)
     mask = np.zeros(len(subgraph.nodes), dtype=np.bool_)
     mask[tree.nodes] = True
@@ -133,10 +133,13 @@ def reached_mask(subgraph: Subgraph, starts: IntArray, budget: SearchBudget) -> 
 def least_costs(
     subgraph: Subgraph, starts: IntArray, start_costs: FloatArray, budget: SearchBudget
 ) -> FloatArray:
-    """The least cost of each position, in a subgraph with finite weights that are not negative."""
+    """Return the least cost of reaching each node from ``starts``; infinite if it is unreachable.
+
+    The subgraph's weights must be finite and non-negative.
+    """
     assert subgraph.weights is not None
     count, entries = len(subgraph.nodes), len(subgraph.targets) + len(starts)
-    with_origin = Subgraph(  # one more node leads to all starts
+    with_origin = Subgraph(  # a virtual source node has an edge to each start
         np.arange(count + 1),
         np.concatenate((subgraph.offsets, [entries]), dtype=np.int32),
         np.concatenate((subgraph.targets, starts), dtype=np.int32),

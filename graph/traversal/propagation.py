@@ -60,7 +60,7 @@ class Moves(NamedTuple):
 def _pages(
     moves: Moves, terms: Numbers, budget: SearchBudget
 ) -> Iterator[Iterable[tuple[int, int, float]]]:
-    """The tail, head and term of each move whose term is not null."""
+    """Yield pages of (from state, to state, term) for the moves whose term is not null."""
     held = HeldMemory(budget)
     held.add(_VALUE_BYTES * moves.states)
     for start in range(0, len(moves.tails), _MOVES_PER_CHECK):

@@ -41,7 +41,9 @@ _NODE, _NUMBER, _PARENT, _RELATIONSHIP, _DEPTH = range(5)
 
 
 def grown(array: npt.NDArray[_Number], size: int, fill: float) -> npt.NDArray[_Number]:
-    """The array, or a copy with at least ``size`` elements along its last axis."""
+    """Return ``array`` if its last axis has ``size`` elements or more, else a padded larger
+    copy.
+    """
     known = array.shape[-1]
     if size <= known:
         return array
@@ -51,7 +53,7 @@ def grown(array: npt.NDArray[_Number], size: int, fill: float) -> npt.NDArray[_N
 
 
 class Relaxation:
-    """A search from one node. It ends when all ``targets`` have their least cost.
+    """A vectorized single-source search, which ends when all ``targets`` have their least cost.
 
     With ``by_length``, round ``r`` finds the paths of ``r`` steps. With ``ties``, paths that cost
     exactly as much as the most expensive target are extended, too.

@@ -47,7 +47,7 @@ _BUILD_BYTES, _ENTRIES_MAX = 96, 1 << 24
 # A plain Python step prefetches up to ``_AHEAD_NODES`` nodes or ``_AHEAD_ENTRIES`` edges. The cache
 # of prefetched edges is cleared when it exceeds ``_KNOWN_ENTRIES_MAX``.
 _AHEAD_NODES, _AHEAD_ENTRIES, _KNOWN_ENTRIES_MAX = 48, 256, 8_192
-# It prefetches this many more nodes for each node in the queue of a search by cost.
+# A cheapest-path search prefetches this many extra nodes for each node in its queue.
 _AHEAD_LEVELS = 4
 # While the store has no flat copy of the adjacency lists, a step with arrays costs
 # ``_SCATTERED_FACTOR`` times more. Plain Python then handles frontiers of up to
@@ -61,16 +61,20 @@ _StepTest = Callable[[IntArray, IntArray, IntArray], BoolArray | None]
 
 @dataclass(frozen=True, slots=True)
 class StepRules:
-    """Which steps are allowed (None: all), and their weights, which are not negative.
+    """The edge filter and the edge weights of a search.
 
-    Both functions take the nodes that the steps leave, the relationships, and the nodes reached.
-    They may raise ``GraphError`` or ``ValueError``.
-    ``is_plain``: they are cheap and deterministic, so they may be evaluated ahead of the search.
-    ``key``: if not None, they read only the relationships' properties, and rules with an equal key
-    give equal results. Their results are then cached between statements. With ``reads_nodes``, they
-    may also read the labels and properties of a step's two nodes.
-    ``allowed_ahead`` replaces ``allowed`` ahead of the search and for the cache. It is needed if
-    ``allowed`` handles errors in a way that holds only for one search.
+    Both functions take arrays of (from nodes, relationships, to nodes), and may raise
+    ``GraphError`` or ``ValueError``.
+
+    * ``allowed`` returns a mask of the edges to follow. None means all.
+    * ``weights`` returns non-negative weights.
+    * ``is_plain`` says that both functions are cheap and deterministic, so they may be evaluated
+      for edges that the search has not reached.
+    * ``key``, if not None, lets results be cached between statements. Rules with equal keys must
+      give equal results, and read only relationship properties. With ``reads_nodes``, they may also
+      read the labels and properties of an edge's two nodes.
+    * ``allowed_ahead`` replaces ``allowed`` for prefetching and for the cache. It is needed if the
+      error handling of ``allowed`` is valid for only one search.
     """
 
     allowed: _StepTest | None = None
@@ -105,7 +109,7 @@ class StoredNetwork(Network):
         self._is_flat = all(root.flat_adjacency(*way) for way in ways)
         if rules is not None:
             self.narrow_nodes_max = 4 if rules.is_plain else 0
-            self.narrow_depth_min = 3  # reading ahead pays only if the frontier stays narrow
+            self.narrow_depth_min = 3  # prefetching pays off only if the frontier stays small
         elif not self._is_flat:
             self.narrow_nodes_max = _SCATTERED_NARROW_NODES
             self.narrow_entries_max = _SCATTERED_FACTOR * Network.narrow_entries_max
@@ -133,7 +137,7 @@ class StoredNetwork(Network):
         return self._reversed
 
     def without(self, relationships: IntArray) -> StoredNetwork:
-        """The same network, except for a few relationships."""
+        """Return a network that also filters out ``relationships``, which should be few."""
         if not len(relationships):
             return self
         rules = self.rules or StepRules()
@@ -166,7 +170,7 @@ class StoredNetwork(Network):
     # ----------------------------------------------------------------- steps with arrays
 
     def degree_sum(self, nodes: IntArray) -> int:
-        """An upper bound on the number of steps from some nodes."""
+        """An upper bound on the total degree of ``nodes``."""
         return sum([int(self.root.degree_bounds(nodes, *way).sum()) for way in self.ways])
 
     def expand(self, nodes: IntArray) -> Iterator[Edges]:
@@ -197,7 +201,7 @@ class StoredNetwork(Network):
     def allowed(
         self, here: IntArray, relationships: IntArray, there: IntArray, *, is_ahead: bool = False
     ) -> BoolArray | None:
-        """Which of some steps the rules allow; None if they allow all."""
+        """Evaluate the edge filter. Return a mask of the edges that pass; None means all."""
         if self.rules is None or self.rules.allowed is None or not len(relationships):
             return None
         first, second = (there, here) if self.backwards else (here, there)
@@ -226,7 +230,7 @@ class StoredNetwork(Network):
         if self._known_entries > _KNOWN_ENTRIES_MAX:
             self._known, self._known_entries = {}, 0
         self._loads += 1
-        # Most searches end or grow wide within a few steps, so reading ahead starts slowly.
+        # Prefetching ramps up slowly, because most searches soon end or switch to arrays.
         if self._reads_ahead and self._loads > 1:
             try:
                 others = [each for each in upcoming() if each not in self._known]
@@ -237,7 +241,7 @@ class StoredNetwork(Network):
         return self._load([node], 1)
 
     def _load(self, wanted: list[int], nodes_max: int) -> WeightedSteps:
-        """Evaluate filter and weights for the first node's steps, and prefetch nearby ones."""
+        """Return the filtered, weighted edges of ``wanted[0]``; prefetch those of nearby nodes."""
         incidents = self._surroundings(wanted, nodes_max)
         nodes = np.fromiter(incidents, np.int64, len(incidents))
         places = np.arange(len(nodes)).repeat([len(ids) for ids, _ in incidents.values()])
@@ -262,7 +266,10 @@ class StoredNetwork(Network):
         return self._known[wanted[0]]
 
     def _surroundings(self, wanted: list[int], nodes_max: int) -> dict[int, Incident]:
-        """Read the unfiltered relationships of the first node, and of uncached nodes near any."""
+        """Read the unfiltered relationships of up to ``nodes_max`` uncached nodes.
+
+        The nodes are visited breadth first, beginning with ``wanted``.
+        """
         found: dict[int, Incident] = {}
         queue, entries_max = [*wanted], max(_AHEAD_ENTRIES, 4 * nodes_max)
         for node in queue:  # the queue grows meanwhile
@@ -348,7 +355,7 @@ class StoredNetwork(Network):
         if self.rules is not None:
             subgraph = self._with_rules(subgraph, self.rules)
             if subgraph.weights is not None and not np.isfinite(subgraph.weights).all():
-                return None  # SciPy takes an infinite weight for a missing step
+                return None  # SciPy treats an infinite weight as a missing edge
             ruled.keep(subgraph)
         network = SubgraphNetwork(subgraph, budget)
         network.held.add(subgraph.size_bytes)

@@ -43,26 +43,30 @@ _PAGE_ENTRIES = 1 << 15
 
 @dataclass(frozen=True, slots=True)
 class Subgraph:
-    """The entries of position ``i`` are ``offsets[i]:offsets[i + 1]``. The arrays are read-only."""
+    """A read-only graph in compressed sparse row (CSR) form.
 
-    nodes: IntArray  # the id of each position, ascending
+    A node's index is its *position*. The edges (*entries*) that leave position ``i`` have the
+    indexes ``offsets[i]:offsets[i + 1]``.
+    """
+
+    nodes: IntArray  # the sorted node ids
     offsets: Positions
-    targets: Positions  # for each entry, the position that it leads to
-    relationships: Positions  # for each entry, the id of its relationship
+    targets: Positions  # the position of each edge's target node
+    relationships: Positions  # the relationship id of each edge
     weights: FloatArray | None = None
 
     @staticmethod
     def of_steps(
         sources: IntArray, relationships: IntArray, targets: IntArray, more: IntArray = NO_IDS
     ) -> Subgraph:
-        """Build a subgraph from steps between ids, with ``more`` nodes that may have no step."""
+        """Build a subgraph from an edge list of ids. ``more`` adds nodes that may be isolated."""
         count = len(sources)
         nodes, positions = numbered(np.concatenate((sources, targets, more)))
         return _grouped(nodes, positions[:count], positions[count : 2 * count], relationships, None)
 
     @property
     def size(self) -> int:
-        """The number of nodes and entries."""
+        """The number of nodes plus the number of edges."""
         return len(self.nodes) + len(self.targets)
 
     @property
@@ -86,7 +90,7 @@ class Subgraph:
         return count > 0 and self.nodes.item(-1) - self.nodes.item(0) + 1 == count
 
     def ids(self, positions: IntArray) -> IntArray:
-        """The id of each position."""
+        """Convert node positions to node ids."""
         return positions + self.nodes[:1] if self._has_no_gaps else self.nodes.take(positions)
 
     def positions(self, ids: IntArray) -> IntArray:
@@ -103,7 +107,7 @@ class Subgraph:
         return place if place < len(self.nodes) and self.nodes.item(place) == node else -1
 
     def sources(self) -> IntArray:
-        """For each entry, the position that it leaves."""
+        """Return the position of each edge's source node."""
         return np.arange(len(self.nodes)).repeat(self.offsets[1:] - self.offsets[:-1])
 
     def entries_of(self, positions: IntArray) -> tuple[IntArray, IntArray]:
@@ -134,7 +138,7 @@ class Subgraph:
         return Subgraph(self.nodes.take(kept), offsets, targets, self.relationships.take(entries))
 
     def where(self, mask: BoolArray) -> Subgraph:
-        """The same nodes, with only the entries for which ``mask`` is true."""
+        """Return the subgraph with all nodes, and only the edges for which ``mask`` is true."""
         kept = mask.nonzero()[0]
         if len(kept) == len(mask):
             return self
@@ -145,11 +149,11 @@ class Subgraph:
         return Subgraph(self.nodes, offsets, targets, self.relationships.take(kept), weights)
 
     def transposed(self) -> Subgraph:
-        """The same nodes, with each entry in the opposite direction."""
+        """Return the subgraph with all edges reversed."""
         return _grouped(self.nodes, self.targets, self.sources(), self.relationships, self.weights)
 
     def matrix(self) -> csr_array:
-        """A SciPy matrix of the weights, or of ones. It keeps parallel entries apart.
+        """Return the SciPy adjacency matrix of weights, or of ones. Parallel edges stay separate.
 
         The matrix shares the subgraph's arrays, so it must be copied before it is sorted or summed.
         """
@@ -160,7 +164,7 @@ class Subgraph:
 
 
 def weighted_searches_per_call(size: int) -> int:
-    """How many searches by weight fit one call of SciPy, for this many nodes and entries."""
+    """How many Dijkstra searches one SciPy call may run on ``size`` nodes plus edges."""
     return _WEIGHTED_CALL_SIZE_MAX // max(size, 1)
 
 

@@ -35,7 +35,7 @@ __all__ = ["Summary", "SummaryRequest", "counted_steps", "steps_on_paths", "summ
 
 # An integer result below this bound cannot have overflowed, even if it was estimated with floats.
 _SAFE_MAGNITUDE = 2.0**62
-# The count of a row with more paths than an integer can hold.
+# Marks a path count that overflows a 64-bit integer.
 _TOO_MANY = -1
 
 
@@ -54,10 +54,11 @@ class SummaryRequest(NamedTuple):
 
 
 class Summary(NamedTuple):
-    """For each row: its node, its value of each measure, and if asked for, the number of its paths.
+    """Aggregates over a set of paths, in columns. A row covers some of the paths at one node.
 
-    A count is negative if it does not fit an integer. ``trails`` has the edges that a row's paths
-    have used within the strongly connected component of their end node.
+    A row has its node, its value of each measure, and its path count if that was requested. A count
+    is negative if it overflows. ``trails`` has the edges that a row's paths have used within the
+    strongly connected component of their end node.
     """
 
     positions: IntArray
@@ -67,7 +68,10 @@ class Summary(NamedTuple):
 
 
 def summarise(paths: PathSet, request: SummaryRequest) -> list[Summary]:
-    """The rows in one or more parts. Raises ``MustListError`` if no method applies."""
+    """Compute the requested aggregates without enumerating paths, in one or more batches of rows.
+
+    Raises ``MustListError`` if no method applies.
+    """
     if not request.by_source and _is_tree(paths) and all(f.is_length for f, _ in request.measures):
         return [_of_tree(paths, request)]
     may_search = paths.minimum <= 1 and not (request.counts or request.trails)
@@ -140,7 +144,7 @@ class _Flow:
             self._waves = [wave.reversed() for wave in reversed(self._waves)]
 
     def counts(self) -> tuple[IntArray, BoolArray]:
-        """The number of paths for each output that has any, and which outputs those are."""
+        """Return the path counts of the output states that paths reach, and a mask of those."""
         ones = np.ones(len(self._paths.subgraph.targets), dtype=np.int64)
         fold = self._oriented(Fold("*", np.ones_like(self._paths.sources), ones))
         counts, has_path = self._in_waves(fold, "sum") or _as_arrays(self._results(fold, "sum"))
@@ -193,7 +197,7 @@ class _Flow:
         return [value if not value or abs(value) < 1 << 63 else float(value) for value in values]
 
     def _check_products(self, fold: Fold) -> None:
-        """Raise ``MustListError`` if a product of integers may overflow on the way."""
+        """Raise ``MustListError`` if an intermediate product of integers may overflow."""
         if fold.terms.dtype == np.float64:
             return
         first, terms, *last = (np.fmax(np.abs(e.astype(np.float64)), 1.0) for e in fold.operands)
