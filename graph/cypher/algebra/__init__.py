@@ -1,1 +1,1 @@
-"""What the steps of a plan mean, whichever operator runs them."""
+"""Logical properties of plan steps and expressions: columns, types, keys, order and effects."""

@@ -24,7 +24,7 @@ __all__ = [
 
 
 def aggregate_item(name: str, value: Expression) -> AggregateItem:
-    """Convert the call of an aggregate function, or ``count(*)``, into the item of a plan."""
+    """Convert a call of an aggregate function, or ``count(*)``, into an ``AggregateItem``."""
     if isinstance(value, FunctionCall):
         return AggregateItem(name, value.name, value.arguments, value.distinct)
     return AggregateItem(name, "count", (), False)
@@ -41,7 +41,7 @@ def takes_weights(item: AggregateItem) -> bool:
 
 
 def weighted(item: AggregateItem, weight: Expression) -> AggregateItem:
-    """The aggregate for rows that each stand for ``weight`` rows."""
+    """Rewrite an aggregate so that it counts each input row ``weight`` times."""
     given = item.arguments
     if not heeds_duplicates(item):
         return item
@@ -61,7 +61,7 @@ def decomposed(item: AggregateItem, partials: list[AggregateItem]) -> AggregateI
     """Split an aggregate in two: append its partial aggregates, and return the final one."""
     definition, given = definition_of(item.function), item.arguments
     if item.function == definition.merge and len(given) == len(definition.partials):
-        # Its arguments are partial results already.
+        # The aggregate is itself a final phase, so its arguments are partial results.
         functions = [definition_of(function).merge for function in definition.partials]
         parts = [AggregateItem("", f, (v,), False) for f, v in zip(functions, given, strict=True)]
     else:

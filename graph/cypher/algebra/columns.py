@@ -1,4 +1,4 @@
-"""The columns of a plan: which ones each step binds, which it reads, and which its input must give.
+"""Computes which columns each plan step binds and reads, and which its input must supply.
 
 For each kind of step, ``_COLUMNS`` gives the columns that it binds, and those that it reads outside
 of its expressions. The functions here derive everything else from that table.
@@ -38,7 +38,7 @@ IndexScan = p.IndexArea | p.IndexIn | p.IndexRange | p.IndexSearch | p.IndexSeek
 _NodeScan = p.AllNodesScan | p.DynamicLabelScan | p.NodeLabelScan
 Scan = IndexScan | _NodeScan | p.AccessUnion | p.DynamicTypeScan | p.IdSeek | p.RelationshipScan
 SCANS: tuple[type, ...] = get_args(Scan)
-# The steps that hand on no column of their input, unless they bind it again.
+# The steps that drop all input columns, and output only the columns that they bind.
 PROJECTIONS = (p.Aggregation, p.Distinct, p.Project, p.Union)
 
 _Use = tuple[Iterable[str | None], Iterable[str | None]]  # the columns a step binds, and reads
@@ -191,7 +191,7 @@ def narrowed(step: _Node, needed: Names) -> _Node | None:
 
 
 def wanted_inside(step: p.Plan, needed: Names) -> Names:
-    """The columns that a step needs of its inner plans in order to give ``needed``."""
+    """The columns that a step's inner plans must output so that the step can output ``needed``."""
     match step:
         case p.RollUp():
             return _names((step.value,))
@@ -249,7 +249,7 @@ def read_for(step: p.Plan, asked: Iterable[str]) -> Names:
 
 
 def argument_names(plan: p.Plan, names: Iterable[str]) -> Names:
-    """The columns that a plan needs of its argument in order to give ``names``."""
+    """The columns that a plan must get from its outer rows in order to output ``names``."""
     needed, recalled, pending = frozenset(names), set[str](), chain_of(plan)
     while pending:
         step = pending.pop()

@@ -86,7 +86,7 @@ _NODES: tuple[tuple[Marks | None, bool, tuple[type[p.Plan], ...]], ...] = (
 )
 NODES = {node: reads for reads, _, nodes in _NODES for node in nodes}
 ROW_WISE = frozenset(node for _, row_wise, nodes in _NODES for node in nodes if row_wise)
-# The nodes whose expressions only accept or refuse rows.
+# The plan nodes whose expressions are only used as filter predicates.
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
 _Call = s.FunctionCall | s.CallProcedure | p.ProcedureCall
 _CALLS = (s.FunctionCall, s.CallProcedure, p.ProcedureCall)
@@ -185,7 +185,7 @@ def _is_volatile(call: _Call) -> bool:
 
 
 def reads_structure(tree: object) -> bool:
-    """Whether a built-in function in a tree may look beyond the entities that it is given."""
+    """Whether a tree calls a built-in function that may read the graph beyond its arguments."""
     calls = (call for call in _calls(tree) if isinstance(call, s.FunctionCall))
     return any(find_function(c.name) and _ANY_TYPE in read_by_function(c) for c in calls)
 
@@ -208,7 +208,7 @@ def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) 
 
 
 def is_write(plan: p.Plan) -> bool:
-    """Whether this very node writes, or runs an inner plan that does."""
+    """Whether a plan node or its inner plan writes. The node's input is not examined."""
     return isinstance(plan, WRITES) or (isinstance(plan, p.Apply) and plan.writes)
 
 

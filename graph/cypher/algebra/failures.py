@@ -42,7 +42,7 @@ def can_fail(value: s.Expression, types: Types, *, by_row: bool = False) -> bool
 
 
 def predicate_can_fail(test: s.Expression | None, types: Types, *, by_row: bool = False) -> bool:
-    """Whether filtering by a predicate may raise an error, also for a value that is no boolean."""
+    """Whether a predicate may raise an error, including a type error for a non-boolean result."""
     return not _Totality(types, by_row).of_predicate(test)
 
 
@@ -53,7 +53,7 @@ def match_can_fail(
     *,
     by_row: bool = False,
 ) -> bool:
-    """Whether the search for some patterns with a predicate may raise an error."""
+    """Whether matching ``patterns`` and filtering by ``where`` may raise an error."""
     return not _Totality(types, by_row).of_match(patterns, where)
 
 

@@ -89,7 +89,7 @@ def _renamed(key: Key, items: tuple[tuple[str, Expression], ...]) -> Key:
 
 
 def _own_key(step: p.Plan) -> Key:
-    """The key of the rows that a step gives for one input row."""
+    """Return the unique key among the rows that a step outputs for a single input row."""
     if isinstance(step, (p.Apply, p.Memoize, p.Optional)):
         return key_of(step.inner)
     if isinstance(step, (p.Cartesian, p.HashJoin)):
@@ -150,7 +150,7 @@ def sorts(step: p.Plan) -> bool:
 
 
 def work_of(plan: p.Plan) -> float:
-    """The rows that all steps of a plan are expected to make, for one row of its argument."""
+    """Estimate a plan's cost as the total number of rows that its steps output per outer row."""
     total = 0.0
     for step in chain_of(plan):
         is_dependent = hasattr(step, "inner") and not isinstance(step, p.CountMatches)

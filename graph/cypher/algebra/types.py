@@ -104,7 +104,7 @@ def _refined(kind: str, value: s.Expression, operands: list[str]) -> str:
 
 
 def with_element(types: Types, iteration: s.ListComprehension | s.Quantifier) -> Types:
-    """The types in the body of an iteration over a list."""
+    """Return ``types`` extended by the loop variable of a list comprehension or quantifier."""
     kind = element(kind_of(iteration.source, types))
     is_known = types.get(iteration.variable, ANY) == kind
     return types if is_known else {**types, iteration.variable: kind}
@@ -134,7 +134,7 @@ def pattern_types(patterns: tuple[s.PathPattern, ...]) -> dict[str, str]:
 
 
 def is_constant(value: s.Expression) -> bool:
-    """Whether an expression has one value, or one error, for all rows.
+    """Whether an expression gives the same value, or raises the same error, for every row.
 
     A write may change that value, since a parameter may hold a node: ``$user.team``.
     """

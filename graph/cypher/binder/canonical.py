@@ -47,7 +47,8 @@ _EXISTENCE = {
 }
 _SIGNS = {"+": 1, "-": -1}
 _GIVEN = (s.Literal, s.Parameter)
-# Derives the name of a path's element from that of the path. The planner uses lower numbers.
+# The number that ``derived_name`` uses for a generated loop variable over a path's elements. The
+# planner uses lower numbers.
 _ELEMENT_NUMBER = 1_000
 
 
@@ -57,7 +58,7 @@ class Canonicalizer:
 
     types: Types
     numbers: Mapping[str, int]
-    # Caches the negation of each junction by its id, so that nested NOTs repeat no work.
+    # Caches the negation of each AND or OR, keyed by ``id()``, so that nested NOTs repeat no work.
     _negations: dict[int, tuple[s.Expression, s.Expression]] = field(default_factory=dict)
 
     def of(self, node: s.Expression) -> s.Expression:
@@ -135,7 +136,7 @@ class Canonicalizer:
         operator, left, right = node.operator, node.left, node.right
         if isinstance(right, _GIVEN) and not isinstance(left, _GIVEN):
             return node
-        if operator in ("+", "*"):  # strings and lists are not commutative
+        if operator in ("+", "*"):  # concatenation of strings or lists is not commutative
             may_swap = all(kind_of(side, self.types) in NUMBERS for side in (right, left))
         else:
             may_swap = operator in MIRRORED_OPERATORS

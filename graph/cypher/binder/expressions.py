@@ -129,7 +129,7 @@ class ExpressionBinder(ABC):
     # ----------------------------------------------------------------- patterns
 
     def new_in(self, patterns: tuple[s.PathPattern, ...]) -> dict[str, str]:
-        """The names that some patterns introduce, with their kinds."""
+        """Map each variable of ``patterns`` that is not yet in scope to its kind."""
         return {n: kind for n, kind in pattern_types(patterns).items() if n not in self.scope}
 
     def matched(self, path: s.PathPattern) -> s.PathPattern:
@@ -165,7 +165,7 @@ class ExpressionBinder(ABC):
         return with_children(path, bound)
 
     def _identified(self, path: s.PathPattern) -> s.PathPattern:
-        """Replace the names that a path gives to itself and its parts by identities."""
+        """Replace the variable names of a path, its nodes and its relationships by identities."""
         if not self.variables.has_suffixes:
             return path
         nodes = tuple([self._renamed(node) for node in path.nodes])

@@ -35,7 +35,7 @@ _DETAILS: dict[type, tuple[str, ...]] = {
 
 
 def operand_key(value: s.Expression, numbers: Mapping[str, int]) -> tuple[bool, int, _Structure]:
-    """The sort key of a side of a comparison, sum or product."""
+    """The sort key that puts the operands of a comparison, sum or product in canonical order."""
     nodes = descendants(value)
     if isinstance(value, s.FunctionCall) and value.name == "elementid":
         # A comparison accepts the element ids of older versions only if this call is on its left.

@@ -56,7 +56,7 @@ class ProjectedColumns:
         }
         self._classes = {*map(type, self._items)}
         self._has_junctions = any(map(_is_junction, self._items))
-        # The names that get a new meaning, with their new values.
+        # Maps each existing name that the projection redefines to its new expression.
         self._redefined = {
             item.name: item.expression
             for item in shape.items
@@ -65,7 +65,7 @@ class ProjectedColumns:
         self._ambiguous = {*filter(self._is_ambiguous, self._items if self._redefined else ())}
 
     def of_whole(self, written: s.Expression) -> s.Variable | None:
-        """The column that a whole sort key or predicate means, if any."""
+        """Return the column of the projection item that is equal to ``written``, or None."""
         identity = self._items.get(written) if type(written) in self._classes else None
         return None if identity is None else s.Variable(identity)
 
@@ -132,7 +132,7 @@ class ProjectedColumns:
         return is_static and self._can_fail(self._bound(item, None))
 
     def _is_hidden(self, item: s.Expression) -> bool:
-        """Whether a comprehension hides a name that an item reads."""
+        """Whether a comprehension's variable shadows a name that the projection item reads."""
         return any(
             self._binder.scope.get(name) != self._columns.get(name, self._before.get(name))
             for name in free_variables(item)
@@ -142,7 +142,7 @@ class ProjectedColumns:
         return self._shape.distinct or any(map(aggregates, self._items))
 
     def _becomes_property(self, name: str) -> bool:
-        """Whether the name of an entity is given to a stored value, as in ``n.name AS n``."""
+        """Whether an entity's variable is redefined as a property value, as in ``n.name AS n``."""
         return self._was_entity(name) and self._is_stored(self._redefined[name])
 
     def _is_stored(self, value: s.Expression) -> bool:

@@ -1,4 +1,7 @@
-"""Replaces variables of a bound tree by values. Identities are unique, so none can be captured."""
+"""Substitutes expressions for the variables of a bound syntax tree.
+
+Variable capture cannot occur, because the binder gives every variable a unique identity.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Writes out a short repetition: ``(a)-[:R*2]->(b)`` becomes ``(a)-[:R]->()-[:R]->(b)``.
+"""Unrolls a short repetition: ``(a)-[:R*2]->(b)`` becomes ``(a)-[:R]->()-[:R]->(b)``.
 
 This is the only code that unrolls. The binder applies it to each pattern as it is written.
 A logical join applies it when it drops a variable, or is split into its lengths.
@@ -31,7 +31,7 @@ def repetition(
 
 
 def unrolled(path: s.PathPattern) -> s.PathPattern:
-    """Write out each unnamed part that a path repeats a small, fixed number of times."""
+    """Unroll each anonymous part of a path that repeats a small, fixed number of times."""
     # A predicate on a named path can prune the search, but only if the path is not unrolled.
     if path.variable or path.shortest or path.selector or path.mode:
         return path
@@ -50,7 +50,7 @@ def unrolled(path: s.PathPattern) -> s.PathPattern:
 
 
 def each_length(path: s.PathPattern) -> list[s.PathPattern]:
-    """One unrolled path for each length of a path's only repetition, the shortest first.
+    """Unroll a path with one variable-length part into one path per length, shortest first.
 
     Returns no paths unless every length can be unrolled.
     """

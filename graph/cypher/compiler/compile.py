@@ -48,5 +48,5 @@ def compile_plan(
 def compile_with_columns(
     plan: Plan, procedures: Procedures, functions: Functions, columns: Columns
 ) -> tuple[Operator, Columns]:
-    """The operators of a plan that begins with ``columns``, and the columns that they give."""
+    """Compile a plan whose input has ``columns``. Return its root operator and output columns."""
     return Compiler(plan, procedures, functions, _METHODS).compile(plan, columns)

@@ -40,7 +40,7 @@ def remainder_check(compiler: Compiler, step: p.FallibleStep) -> RemainderCheck 
     """
     if not isinstance(remainder := step.remainder, PatternRemainder):
         return None
-    operators: dict[Hashable, Operator] = {}  # threads at worst compile a plan twice
+    operators: dict[Hashable, Operator] = {}  # no lock: at worst, two threads compile the same plan
 
     def prepare(query: RemainderQuery, execution: Execution, rows: Chunk) -> tuple[Operator, Chunk]:
         names = remainder.unmatched.names | free_variables(rejecting_test(step))

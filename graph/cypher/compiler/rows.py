@@ -1,4 +1,4 @@
-"""Compiles the plan nodes that turn rows into rows."""
+"""Compiles the relational plan nodes: filters, projections, aggregation, sorting and limits."""
 
 from __future__ import annotations
 

@@ -92,7 +92,7 @@ def _are_joined(one: p.UpdateItem, other: p.UpdateItem) -> bool:
 
 
 def _looks(items: tuple[p.UpdateItem, ...], reads: list[frozenset[str]]) -> list[bool]:
-    """Whether each item must see what the items before it wrote.
+    """Return for each SET or REMOVE item whether it must see the writes of the earlier items.
 
     Consecutive assignments to one entity's properties happen at once, as in Neo4j: ``SET p.a = p.b,
     p.b = p.a`` swaps the two. So only the first of them needs the earlier writes.

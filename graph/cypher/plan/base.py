@@ -61,7 +61,7 @@ class Argument(Plan):
 
 
 def _plan_fields(kind: type[Plan]) -> tuple[str, ...]:
-    """The fields of a kind of node that hold plans."""
+    """Return the names of the fields in which a class of plan node holds its child plans."""
     return tuple(each.name for each in fields(kind) if re.search(r"\bPlan\b", str(each.type)))
 
 
@@ -69,7 +69,7 @@ plan_fields: Callable[[type], tuple[str, ...]] = cache(_plan_fields)
 
 
 def children(plan: Plan) -> tuple[Plan, ...]:
-    """The input plans of a node, first the one that feeds it rows."""
+    """Return the child plans of a node. Its ``input``, if it has one, comes first."""
     found: tuple[Plan, ...] = ()
     for name in plan_fields(type(plan)):
         if (value := getattr(plan, name)) is not None:

@@ -14,7 +14,7 @@ OUTPUTS_MAX = 2
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """A relationship of a pattern that is counted.
+    """One relationship in a ``CountedPattern``.
 
     ``tests`` are predicates on the relationship and its end nodes. With the ``role`` "each", every
     relationship gives a separate match. "some" and "none" act like EXISTS and NOT EXISTS between

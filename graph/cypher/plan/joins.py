@@ -23,7 +23,10 @@ class Optional(Step):
 
 @dataclass(frozen=True, slots=True)
 class SemiApply(Step):
-    """A semi-join: keeps the input rows for which ``inner`` has a row, or none if ``negated``."""
+    """A semi-join: keeps the input rows that have a match in ``inner``.
+
+    With ``negated``, it is an anti-join, which keeps the rows that have no match.
+    """
 
     inner: Plan
     row: str
@@ -65,14 +68,17 @@ class Memoize(Step):
 
 @dataclass(frozen=True, slots=True)
 class Cartesian(Step):
-    """Every row of ``input`` with every row of ``right``, which does not depend on the input."""
+    """The Cartesian product of ``input`` and ``right``, which does not depend on the input."""
 
     right: Plan
 
 
 @dataclass(frozen=True, slots=True)
 class HashJoin(FallibleStep):
-    """Rows of ``input`` and ``right`` whose keys are equal; ``right`` is held in a table."""
+    """Joins the rows of ``input`` and ``right`` whose keys are equal.
+
+    ``right`` is the build side.
+    """
 
     right: Plan
     left_keys: tuple[Expression, ...]

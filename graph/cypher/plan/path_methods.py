@@ -12,7 +12,7 @@ from rayft.graph.cypher.syntax import Direction, Expression, Literal, Variable
 
 @dataclass(frozen=True, slots=True)
 class PathFold:
-    """A number that combines a value of each step of a path, such as its length or its cost.
+    """A value that is accumulated over the steps of a path, such as its length or its cost.
 
     Attributes:
         operator: ``+``, ``*``, ``min`` or ``max``.
@@ -45,7 +45,7 @@ class Wanted(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PathMeasure:
-    """A column of a ``PathSummary``."""
+    """An output column of a ``PathSummary``: the value ``fold``, aggregated as ``wanted`` says."""
 
     name: str
     fold: PathFold
@@ -105,7 +105,7 @@ class PathSummary(PathMethod):
 
     @property
     def added(self) -> tuple[str, ...]:
-        """The columns that this node has beyond those of its expansion."""
+        """The columns that this node outputs in addition to those of the expansion it replaces."""
         counts = () if self.count is None else (self.count,)
         return (*[measure.name for measure in self.measures], *counts, *self.step_lists)
 

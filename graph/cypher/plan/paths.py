@@ -40,7 +40,7 @@ class Repeat(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class StepNodes(Step):
-    """Binds lists of the nodes at which the steps of a path begin, and at which they end."""
+    """Binds two lists for a path: the start node of each hop, and the end node of each hop."""
 
     path: str
     begins: str | None
@@ -49,7 +49,7 @@ class StepNodes(Step):
 
 @dataclass(frozen=True, slots=True)
 class Transition:
-    """A move between two states of an automaton over a relationship, which passes ``test``.
+    """A transition of a path automaton. It follows one relationship that satisfies ``test``.
 
     If ``direction`` is None, no relationship is followed, and ``test`` reads the current node as
     the column ``STEP``.

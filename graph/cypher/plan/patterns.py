@@ -30,12 +30,13 @@ class BoundRelationship(Step):
 
 @dataclass(frozen=True, slots=True)
 class Expand(FallibleStep):
-    """From ``source`` over one relationship to ``target``.
+    """Follows one relationship from the node ``source`` to the node ``target``.
 
     With ``into``, the target is already bound, and only relationships to it match.
     ``distinct_from`` names the columns with other relationships (or lists of them) of the same
     MATCH, which must differ from this one. ``relationship`` and ``target`` are None if the column
-    is unused. ``names`` gives dynamic types, so that others can be skipped; a filter rechecks them.
+    is unused. ``names`` computes the allowed types at run time, so that relationships of other
+    types can be skipped. A later filter still checks the type.
     """
 
     source: str
@@ -65,7 +66,10 @@ class Degree(Step):
 
 @dataclass(frozen=True, slots=True)
 class Hop:
-    """One relationship of a chain, which must differ from the hops at the indexes ``others``."""
+    """One relationship in the chain of an ``ExpandEnds``.
+
+    ``others`` are the indexes of the hops that must not use the same relationship as this one.
+    """
 
     types: tuple[str, ...]
     direction: Direction
@@ -83,7 +87,7 @@ class ExpandEnds(Step):
 
 @dataclass(frozen=True, slots=True)
 class VariableExpand(FallibleStep):
-    """From ``source`` over ``minimum`` to ``maximum`` relationships to ``target``.
+    """Follows paths of ``minimum`` to ``maximum`` relationships from ``source`` to ``target``.
 
     - With ``reverse``, the pattern is walked from its right end, and the list of relationships is
       reversed.
@@ -155,7 +159,7 @@ class BuildPath(Step):
 
 @dataclass(frozen=True, slots=True)
 class AsEntity(Step):
-    """Turns a column of any values into a column of node or relationship ids."""
+    """Converts a column of unknown type into a column of node ids or relationship ids."""
 
     variable: str
     node: bool

@@ -1,4 +1,4 @@
-"""The plan nodes from rows to rows: filters, projections, aggregation and order."""
+"""The relational plan nodes: filters, projections, aggregation, sorting and limits."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class Distinct(Step):
 
 @dataclass(frozen=True, slots=True)
 class Sort(Step):
-    """Sorts its input by ``items``, each a column and whether it descends."""
+    """Sorts its input. Each of ``items`` is a column name and a flag for descending order."""
 
     items: tuple[tuple[str, bool], ...]
 
@@ -105,7 +105,7 @@ class Unwind(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class ProcedureCall(Step):
-    """CALL of a built-in procedure; ``yields``: (result column, variable)."""
+    """Calls a built-in procedure. ``yields`` pairs each result column with its variable."""
 
     name: str
     arguments: tuple[Expression, ...]

@@ -1,4 +1,4 @@
-"""The plan nodes that find a first node or relationship for each input row."""
+"""The scans and index lookups, which find the node or relationship at which a match starts."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from rayft.graph.cypher.syntax import Binary, Direction, Expression, Property, V
 from rayft.graph.cypher.syntax.variables import joined_by
 from rayft.graph.storage.index.ranges import RangeShape
 
-# ``equal`` is a key and its required value, which lets the scan skip nodes. A filter above rechecks
-# it.
+# In the two scans below, ``equal`` is a property key and its required value, which lets the scan
+# skip nodes. A later filter still checks the equality.
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +87,7 @@ class IndexSeek(FallibleStep):
 
     @property
     def predicate(self) -> Expression:
-        """The equalities that the lookup answers."""
+        """The predicate that is equivalent to this lookup: ``n.key = value`` for every key."""
         own, pairs = Variable(self.variable), zip(self.keys, self.values, strict=True)
         return joined_by("AND", [Binary("=", Property(own, key), value) for key, value in pairs])
 
@@ -188,8 +188,8 @@ class IndexRange(FallibleStep):
 class IndexSearch(FallibleStep):
     """Finds the entities whose string ``key`` satisfies ``comparison value``, through an index.
 
-    ``comparison``: ``STARTS WITH``, ``ENDS WITH``, ``CONTAINS`` or ``=``; ``kind``: the index's,
-    which is ``text`` or ``point``.
+    ``comparison`` is ``STARTS WITH``, ``ENDS WITH``, ``CONTAINS`` or ``=``. ``kind`` is the kind of
+    index, ``text`` or ``point``.
     """
 
     variable: str
@@ -204,7 +204,7 @@ class IndexSearch(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class IndexArea(FallibleStep):
-    """Finds the entities whose point ``key`` may lie in an area. A filter above decides.
+    """Finds the entities whose point ``key`` may lie in an area. A later filter tests exactly.
 
     If ``shape`` is ``distance``, ``values`` are the centre and the radius. If it is ``box``, they
     are the corners.
@@ -221,7 +221,10 @@ class IndexArea(FallibleStep):
 
 @dataclass(frozen=True, slots=True)
 class IdSeek(FallibleStep):
-    """``id(n) = value`` or, with ``many``, ``id(n) IN value``; the same for ``elementId``."""
+    """Finds entities by id: ``id(n) = value`` or, with ``many``, ``id(n) IN value``.
+
+    It also serves the same predicates on ``elementId``.
+    """
 
     variable: str
     value: Expression
@@ -235,9 +238,10 @@ LOOKUPS = (IdSeek, IndexArea, IndexIn, IndexRange, IndexSearch, IndexSeek)
 
 @dataclass(frozen=True, slots=True)
 class RelationshipScan(Step):
-    """All relationships of ``types`` with the nodes at both ends.
+    """Scans all relationships of ``types``, and binds their end nodes, too.
 
-    ``nodes`` is the number of nodes to scan when expanding from one end instead; 0 if impossible.
+    ``nodes`` is the number of nodes that the alternative plan would scan, which expands from one
+    end. It is 0 if there is no such plan.
     """
 
     variable: str

@@ -1,4 +1,4 @@
-"""Shortest and lightest paths, and the columns in which a step of a path is tested."""
+"""The plan node for shortest paths, and the hidden columns that a predicate on one hop reads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ STEP_COLUMNS: Final = (EDGE, STEP, WALKED, WEIGHT, FROM, PREVIOUS)
 
 @dataclass(frozen=True, slots=True)
 class ShortestPath(FallibleStep):
-    """Paths between two nodes that are shortest or, if there is a ``weight``, lightest.
+    """Finds the shortest paths between two nodes, by hops or, if given, by total ``weight``.
 
     - ``bound`` says which of the two ends are already bound. At least one is.
     - With ``every``, all equally good paths are returned, rather than one.

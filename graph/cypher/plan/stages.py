@@ -9,7 +9,7 @@ from rayft.graph.cypher.plan.base import Plan
 
 @dataclass(frozen=True, slots=True)
 class Stages(Plan):
-    """The rows of the last of ``parts``. Each part runs to its end before the next one begins.
+    """Runs ``parts`` one after another, each to completion, and outputs the rows of the last.
 
     The first part begins with the ``Argument``, and every other part with a ``PreviousStage``.
     """
@@ -19,4 +19,4 @@ class Stages(Plan):
 
 @dataclass(frozen=True, slots=True)
 class PreviousStage(Plan):
-    """The rows that the stage before this one gave."""
+    """The leaf that yields the output rows of the previous stage."""

@@ -1,4 +1,4 @@
-"""CALL { } and FOREACH: an inner plan that multiplies rows, or only changes the graph."""
+"""The plan nodes for CALL { } and FOREACH, which run an inner plan for the input rows."""
 
 from __future__ import annotations
 
@@ -48,12 +48,12 @@ class Apply(Step):
 
 @dataclass(frozen=True, slots=True)
 class RowOrder(Step):
-    """In an inner plan: rows in the order of the outer rows that they belong to."""
+    """Sorts the rows of an inner plan by the outer row that they belong to."""
 
 
 @dataclass(frozen=True, slots=True)
 class KeepOrder(Step):
-    """The rows of ``inner`` for each input row, in the order of the input.
+    """Runs ``inner`` on the input rows, and outputs its results in the order of those rows.
 
     ``inner`` sees all columns of the input, and only its own columns come out.
     """

@@ -45,9 +45,10 @@ _Signed = Iterator[tuple[Term, int]]
 
 
 def terms_of(pattern: CountedPattern, *, loops: bool = True) -> dict[Term, int] | None:
-    """The terms with their coefficients, the whole pattern first; None if they are too many.
+    """Map each inclusion-exclusion term to its coefficient, or return None if there are too many.
 
-    ``loops=False`` means that the pattern's types have no loops, so most terms of a cycle are 0.
+    The term for the unmodified pattern comes first. Pass ``loops=False`` if the pattern's types
+    have no self-loops. Most terms of a cyclic pattern are then 0, and are left out.
     """
     places = {name: place for place, name in enumerate(pattern.nodes)}
     links = pattern.links

@@ -1,4 +1,4 @@
-"""Walking a plan for a rewrite."""
+"""Helpers that traverse and rebuild plan trees."""
 
 from __future__ import annotations
 
@@ -53,13 +53,13 @@ def steps_of(plan: Plan) -> list[Step]:
 
 
 def chain_of(plan: Plan) -> list[Plan]:
-    """The leaf and the steps of ``split_chain`` in one list."""
+    """Return a plan's leaf, followed by the steps above it in execution order."""
     leaf, steps = split_chain(plan)
     return [leaf, *steps]
 
 
 def stacked(steps: Iterable[Plan], plan: Plan) -> Plan:
-    """``plan`` with steps on top of it, the lowest first."""
+    """Put ``steps`` on top of ``plan`` in the given order, and return the topmost step."""
     for step in steps:
         assert isinstance(step, Step), "a leaf cannot stand on a plan"
         plan = step if step.input is plan else with_fields(step, {"input": plan})
@@ -95,7 +95,7 @@ def with_inner_plans(step: _Node, change: Callable[[Plan], Plan]) -> _Node:
 
 
 def with_children(plan: _Node, change: Callable[[Plan], Plan], skipped: int = 0) -> _Node:
-    """The node with each of its input plans changed, but for the first ``skipped``."""
+    """Apply ``change`` to a node's child plans, except those in its first ``skipped`` fields."""
     changes: dict[str, object] = {}
     for name in plan_fields(type(plan))[skipped:]:
         value = getattr(plan, name)

@@ -91,6 +91,6 @@ class Merge(Step):
 
     @property
     def named(self) -> bool:
-        """Whether a label or type is a value, known only when the statement runs."""
+        """Whether the pattern has a dynamic label or type, which is computed at run time."""
         names = [r.name for r in self.relationships if r.name is not None]
         return bool(names) or any(node.names for node in self.nodes)

@@ -1,1 +1,1 @@
-"""Syntax trees to plans, with statistics of the graph."""
+"""The query planner, which turns syntax trees into plans, guided by statistics of the graph."""

@@ -117,11 +117,13 @@ class Statistics:
     degree: Callable[[str | None, tuple[str, ...], str], float]
     degree_behind: Callable[[Way, Way], float]
     share: Callable[[str | None, tuple[str, ...], str, str], float]
-    # (``node`` or ``relationship``, label or type) -> indexes.
+    # Returns the indexes for a kind of entity (``node`` or ``relationship``) and a label or type.
     indexes: Callable[[str, str], tuple[IndexUse, ...]]
-    # (entity, label or type, key) -> the share that has the property, and its distinct values.
+    # For (entity, label or type, key), returns the fraction of entities that have the property, and
+    # its number of distinct values.
     values: Callable[[str, str | None, str], tuple[float, float]]
-    # (entity, label or type, key) -> whether each value of the property is likely to be common.
+    # For (entity, label or type, key), returns whether the property has few distinct values, so
+    # that each of them is likely to be common.
     few_values: Callable[[str, str | None, str], bool]
     measure: Measure = not_measured
     # The selectivities that earlier runs have observed (``statements/observations.py``).
@@ -191,7 +193,7 @@ class PlannerContext:
 
     @contextmanager
     def for_each_row(self, outer: p.Plan) -> Iterator[None]:
-        """Within the block, a subquery is planned that runs for each row of ``outer``."""
+        """Multiply ``runs`` by the rows of ``outer`` while the block plans a subquery for them."""
         runs = self.runs
         self.runs *= max(outer.rows, 1.0)
         yield
@@ -206,7 +208,7 @@ class PlannerContext:
         *,
         is_counted: bool = False,
     ) -> PlannedQuery:
-        """The plan of bound clauses. See ``planner.plan_pipeline`` for the other arguments."""
+        """Plan a sequence of bound clauses. See ``planner.plan_pipeline`` for the arguments."""
         pipeline = pipeline_of(clauses, scope, imported, self.fresh)
         pipeline = replace(pipeline, is_counted=True) if is_counted else pipeline
         return self.plan_pipeline(self, pipeline, scope, imported, kept)
@@ -218,7 +220,7 @@ class PlannerContext:
         return replace(path, nodes=nodes, relationships=steps)
 
     def types_of(self, scope: Scope) -> Types:
-        """The types of the variables in a scope, the planner's own included."""
+        """Return the type of each variable in a scope, including the planner's hidden ones."""
         if self.has_deleted:
             return {name: self.query.surviving_types.get(name, ANY) for name in scope}
         declared = self.query.types
@@ -261,10 +263,11 @@ class PlannerContext:
         return plan, lifted
 
     def _caught(self, plan: p.Plan, node: s.Fallback, scope: Scope) -> tuple[p.Plan, s.Expression]:
-        """Add a column for a predicate with a fallback, which also covers its subqueries."""
+        """Compute a ``Fallback`` predicate as a column, catching errors in its subqueries, too."""
         with self.for_each_row(plan):
             inner, test = self.lift(p.Argument(), node.value, scope)
-        # The step drops failed rows. If they are to pass, it selects the rejected rows instead.
+        # A CAUGHT semi-join drops the rows that raise an error. If those rows should pass, negate
+        # the predicate, and then negate the result.
         if is_inverted := node.otherwise == s.Literal(True):
             test = s.Unary("NOT", s.FunctionCall("coalesce", (test, s.Literal(False))))
         row = self.fresh("row")

@@ -1,4 +1,4 @@
-"""Label expressions for the planner: what they imply, and how many nodes pass them.
+"""Analyzes label expressions: which labels they require, and how many nodes they match.
 
 ``n:A&(B|C)&!D`` is split into the predicates ``n:A``, ``n:B|C`` and ``n:!D``, so that ``n:A`` can
 use a label scan or an index. Both ``n:B|C`` and ``n:B OR n:C`` can be answered by the union of two

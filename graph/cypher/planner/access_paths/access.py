@@ -35,7 +35,8 @@ from rayft.graph.storage.base.nested_values import is_path
 __all__ = ["either_end", "node_access", "relationship_access"]
 
 
-# Plans for more alternatives than this are no better than a scan of all nodes with a filter.
+# The maximum number of alternative labels or types in a union. With more, the union is no better
+# than a scan of all nodes with a filter.
 _ALTERNATIVES_MAX = 16
 _ROWS = attrgetter("rows")
 
@@ -116,7 +117,7 @@ def either_end(
 
 
 def _by_id(wanted: Conditions) -> Iterator[AccessPath]:
-    """The access paths for ``=`` and ``IN`` of the variable's id, or of the variable itself."""
+    """Yield lookups by id for ``=`` and ``IN`` tests on ``id(n)``, ``elementId(n)`` or ``n``."""
     for subject, key, operator, value, test in wanted.comparisons:
         if key is not None or operator not in ("=", "IN"):
             continue

@@ -33,7 +33,10 @@ __all__ = [
 
 
 class Compared(NamedTuple):
-    """The predicate ``test`` as ``subject operator value``. ``key`` is the compared property."""
+    """The predicate ``test``, split into ``subject operator value``.
+
+    ``key`` is the property key if ``subject`` is a property of the variable being looked up.
+    """
 
     subject: s.Expression
     key: str | None
@@ -67,7 +70,7 @@ class Conditions:
         }
 
     def given(self, tests: Sequence[s.Expression]) -> Conditions:
-        """The conditions of the same variable with other predicates."""
+        """Return the ``Conditions`` for the same variable, built from ``tests`` instead."""
         return Conditions(self.variable, tests, self.known, self.entity)
 
     def knows(self, tree: s.Expression | s.DynamicLabels | tuple[s.Expression, ...]) -> bool:
@@ -96,7 +99,7 @@ class Conditions:
         return self.on(key, "STARTS_WITH")[:1] or sides
 
     def index_range(self, below: p.Plan, label: str, keys: tuple[str, ...]) -> p.IndexRange:
-        """The step that reads the ``range`` of an index."""
+        """Build the ``IndexRange`` step for the range that the predicates select on ``keys``."""
         part = self.range(keys)
         sides = part.low, part.low_inclusive, part.high, part.high_inclusive
         return p.IndexRange(
@@ -113,19 +116,19 @@ def readings(test: s.Expression) -> Iterator[tuple[s.Expression, str, s.Expressi
 
 
 def equal_sides(test: s.Expression) -> list[tuple[s.Expression, s.Expression]]:
-    """The sides of an equality in both orders; none for any other test."""
+    """For ``a = b``, return ``[(a, b), (b, a)]``. For any other predicate, return ``[]``."""
     return [(left, right) for left, operator, right in readings(test) if operator == "="]
 
 
 def links_of(test: s.Expression) -> list[s.Expression]:
-    """The single comparisons of a chain such as ``a < b < c``; any other test as it is."""
+    """Split a chain such as ``a < b < c`` into ``[a < b, b < c]``. Otherwise return ``[test]``."""
     if isinstance(test, s.Comparison):
         return [*map(s.Binary, test.operators, test.operands, test.operands[1:])]
     return [test]
 
 
 def property_of(variable: str, expression: s.Expression) -> str | None:
-    """The key or path, if the expression is a property of the variable or a part of one."""
+    """Return the key of ``variable.a``, or the nested key path of ``variable.a.b``, else None."""
     keys: list[str] = []
     while isinstance(expression, s.Property) and not is_path(expression.key):
         keys.insert(0, expression.key)
@@ -134,7 +137,7 @@ def property_of(variable: str, expression: s.Expression) -> str | None:
 
 
 def property_at(variable: str, key: str) -> s.Expression:
-    """The inverse of ``property_of``."""
+    """Build the expression that reads the property ``key`` (or nested key path) of ``variable``."""
     whole: s.Expression = s.Variable(variable)
     return reduce(s.Property, path_keys(key), whole)
 

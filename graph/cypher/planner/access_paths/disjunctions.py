@@ -107,7 +107,10 @@ def _with_guards(
 
 
 def _pages_by_key(branches: list[Conditions]) -> bool:
-    """Whether an OR is like ``n.a > $a OR (n.a = $a AND n.b > $b)``: one range of an index."""
+    """Whether an OR is a keyset pagination predicate, which a single index range can answer.
+
+    An example is ``n.a > $a OR (n.a = $a AND n.b > $b)``.
+    """
     return any(len(each.tests) > 1 for each in branches) and any(
         all(each.on(key, "=", operator[0], f"{operator[0]}=") for each in branches)
         for key, operator in {(c.key, c.operator) for each in branches for c in each.comparisons}

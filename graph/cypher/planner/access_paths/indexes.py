@@ -49,8 +49,8 @@ IN_ROWS = 5.0  # the assumed length of a list whose value is not known
 _WIDER = 1.01
 # The selectivity of a range with 0, 1 or 2 bounds whose values are not known.
 _BOUNDED_SHARES = (1.0, 0.3, 0.1)
-# In an index with fewer entries, a count can only raise the guessed size of a range, because the
-# statement itself may add many more.
+# For an index with fewer entries than this, the counted size of a range may raise the default
+# estimate but not lower it, because the statement itself may add many more entries.
 _COUNTED_ENTRIES_MIN = 100
 # The minimum estimate for a range. An empty range may grow while its plan is cached, so it must not
 # look like a unique lookup.
@@ -65,9 +65,9 @@ _SEARCHES = {"STARTS_WITH": 0.05, "ENDS_WITH": 0.05, "CONTAINS": 0.1}  # assumed
 class AccessPath:
     """One way to find a variable's entities: a lookup if ``seek`` is true, and otherwise a scan.
 
-    ``leaf`` is a plan on an ``Argument``, which ``on`` puts on any input. It answers the
-    ``consumed`` predicates exactly. It also uses the ``implied`` predicates, but these stay as
-    filters.
+    ``leaf`` is the plan, with an ``Argument`` as a placeholder that ``on()`` replaces by the real
+    input. The plan answers the ``consumed`` predicates exactly. It also uses the ``implied``
+    predicates, but these stay as filters.
     """
 
     variable: str
@@ -116,7 +116,10 @@ def index_paths(wanted: Conditions, label: str, statistics: Statistics) -> Itera
 def measured_range(
     wanted: Conditions, label: str | None, keys: tuple[str, ...], statistics: Statistics
 ) -> float | None:
-    """Estimate the entities in the selected range of ``keys``, by an index or else by a sample."""
+    """Estimate how many entities lie in the range that the predicates select on ``keys``.
+
+    The entries of an index are counted if possible. Otherwise a sample is used.
+    """
     if label is not None and any(i.keys == keys for i in statistics.indexes(wanted.entity, label)):
         counted = statistics.measure(IndexProbe(wanted.entity, label, keys, wanted.range(keys)))
         if counted is not None:
@@ -127,7 +130,7 @@ def measured_range(
 
 
 def list_length(members: s.Expression, statistics: Statistics) -> float:
-    """Estimate a list's length. All short parameters get one estimate, and so share a plan."""
+    """Estimate a list's length. All short list parameters get one estimate, to share a plan."""
     if isinstance(members, s.ListLiteral):
         return len(members.items)
     return max(statistics.measure(ListProbe(members)) or 0.0, IN_ROWS)
@@ -154,11 +157,14 @@ class _IndexCandidate(NamedTuple):
 
     @property
     def _head(self) -> tuple[p.Plan, str, str]:
-        """The fields with which every kind of index step begins."""
+        """The first constructor arguments of every index step: input, variable and label."""
         return p.Argument(), self.wanted.variable, self.label
 
     def by_range(self) -> Iterator[AccessPath]:
-        """Yield the paths with equalities on the first keys, and a range or list on the next."""
+        """Yield the access paths through a range index.
+
+        They use equalities on the leading keys, and then a range or an IN list on the next key.
+        """
         wanted, index, keys = self.wanted, self.used, self.used.keys
         part = wanted.range(keys)
         length = len(part.equal)
@@ -186,7 +192,7 @@ class _IndexCandidate(NamedTuple):
             yield from self._by_list(keys[length], listed)
 
     def _range_rows(self, part: p.KeyRange) -> float:
-        """The entries expected in a range: by its values if they are known, or else by a guess."""
+        """Estimate the index entries in a range, using the values of its bounds if known."""
         index, length = self.used, len(part.equal)
         bounds = len(part.given) - length
         counted = None
@@ -219,7 +225,7 @@ class _IndexCandidate(NamedTuple):
         yield replace(each, rows=self._list_rows(listed, each.rows), leaf=each.on(members))
 
     def _list_rows(self, listed: Compared, member_rows: float) -> float:
-        """The entries expected for all members of a list."""
+        """Estimate the index entries that match ``key IN list``, at ``member_rows`` per member."""
         rows, size = IN_ROWS * member_rows, self.used.size
         if size < _COUNTED_ENTRIES_MIN:
             return rows

@@ -1,4 +1,4 @@
-"""Predicates in the form in which an index can answer them.
+"""Rewrites predicates into forms that an index can answer.
 
 These hold in three-valued logic: ``(a AND b) OR (a AND c)`` implies ``a``; ``n.id = 1 OR n.id = 2``
 is ``n.id IN [1, 2]``; ``any(x IN $ids WHERE n.id = x)`` is ``n.id IN $ids``; ``$x IN [n.a, n.b]``

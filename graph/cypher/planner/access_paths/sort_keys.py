@@ -1,8 +1,8 @@
 """Finds the properties by which a query sorts when it needs only the first rows.
 
 ``rules/index_order.py`` ends a range scan early for ``ORDER BY p.price LIMIT 10`` or
-``min(p.price)``, but only if the pattern begins with that scan. So the planner must not take a
-wide range on such a property at its full size.
+``min(p.price)``, but only if the pattern begins with that scan. So the planner must not estimate a
+wide range on such a property as if all of it were read.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ __all__ = ["LimitedSortKeys", "limited_sort_keys"]
 
 
 class LimitedSortKeys:
-    """The ``limited_sort_keys`` of a query, which are only computed if it has an index range."""
+    """Computes ``limited_sort_keys`` lazily, since only a query with an index range needs them."""
 
     def __init__(self, query: BoundQuery) -> None:
         self._query = query
@@ -29,9 +29,11 @@ class LimitedSortKeys:
 
 
 def limited_sort_keys(query: BoundQuery) -> frozenset[s.Property]:
-    """The arguments of ``min`` and ``max``, and each first sort key if the query has a LIMIT.
+    """Return the properties for which a query needs only the smallest or largest values.
 
-    Aliases are resolved, so each result is also given in terms of the variable of its pattern.
+    These are the arguments of ``min`` and ``max``, and the first key of each ORDER BY if the query
+    has a LIMIT. Aliases are resolved, so each result is also given in terms of its pattern
+    variable.
     """
     parts = descendants(query.clauses)
     projections = [part for part in parts if isinstance(part, s.Projection)]

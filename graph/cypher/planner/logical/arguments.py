@@ -1,7 +1,7 @@
-"""A subquery that reads only properties of a node depends on their values, and not on the node.
+"""Passes property values to a subquery instead of the node, if it reads only those properties.
 
 ``COUNT { (o:User) WHERE o.age = u.age }`` gets ``u.age`` as a column. There are far fewer ages than
-users, and ``rules/memoize.py`` runs it once for each.
+users, and ``rules/memoize.py`` runs the subquery once for each distinct age.
 """
 
 from __future__ import annotations

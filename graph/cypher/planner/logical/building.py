@@ -32,7 +32,7 @@ from rayft.graph.cypher.syntax.variables import free_variables, rewrite
 
 __all__ = ["pipeline_of"]
 
-_Fresh = Callable[[str], str]  # gives a new hidden variable
+_Fresh = Callable[[str], str]  # returns a fresh hidden variable name
 
 
 def pipeline_of(
@@ -120,12 +120,12 @@ def _projection(
 def _grouping(
     items: Items, keys: Items, imported: Collection[str], fresh: _Fresh
 ) -> list[LogicalOperator]:
-    """Group by the ``keys``, and compute on top of that the items that contain aggregates."""
+    """Build a grouping by ``keys``, and a projection for items such as ``count(*) + 1``."""
     results = {value: name for name, value in items if is_aggregate(value)}
     if len(keys) + len(results) == len(items):
         return [Grouping(keys, tuple((name, value) for value, name in results.items()))]
-    # A key that is a variable keeps its original identity, because a pattern beside an aggregate
-    # may refer to it.
+    # A key that is a variable keeps its original identity, because a pattern in the same item as an
+    # aggregate may refer to it.
     held = {n: value if isinstance(value, s.Variable) else s.Variable(n) for n, value in keys}
     columns = {value: held[name] for name, value in keys}
 

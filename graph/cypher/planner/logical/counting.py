@@ -1,4 +1,4 @@
-"""Splits a short repetition whose matches are only counted into one pattern for each length.
+"""Splits a short variable-length pattern into fixed-length ones if only its count is needed.
 
 The matches of ``(a)-[*1..2]->(b)`` are those of ``(a)-->(b)`` and those of ``(a)-->()-->(b)``.
 Unlike the repetition, these can be counted without being listed (``rules/count_matches.py``).
@@ -48,7 +48,10 @@ def _counts_variable(aggregate: s.Expression) -> bool:
 
 
 def split_by_length(operators: Sequence[LogicalOperator]) -> list[list[LogicalOperator]]:
-    """One copy of the operators for each length of their only repetition; none if impossible."""
+    """Copy the operators once for each length of their only variable-length pattern.
+
+    Returns an empty list if they cannot be split in this way.
+    """
     plan: list[LogicalOperator] = []
     for operator in operators:
         plan += operator.parts if isinstance(operator, MultiJoin) else [operator]

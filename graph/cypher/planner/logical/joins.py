@@ -43,7 +43,7 @@ _GIVEN = (s.Literal, s.Parameter)
 
 
 def unnest_subqueries(plan: _Plan, types: Types) -> _Plan:
-    """Replace a dependent join that only matches, filters and projects by its own operators.
+    """Inline a subquery that only matches, filters and projects into the outer pipeline.
 
     ``CALL (a) { MATCH (a)-->(b) RETURN b.k AS k }`` and ``UNWIND [(a)-->(b) | b.k] AS k`` both
     become ``MATCH (a)-->(b) WITH a, b.k AS k``.
@@ -88,7 +88,7 @@ def _is_total_per_row(operator: LogicalOperator, types: Types) -> bool:
 
 
 def inline_constants(plan: _Plan) -> _Plan:
-    """Make patterns independent of variables that have one value in all rows.
+    """Constant propagation: in patterns, replace variables that hold a constant by its value.
 
     ``WITH $a AS x MATCH (n) WHERE n.k > x`` becomes ``WITH $a AS x MATCH (n) WHERE n.k > $a``.
     """
@@ -172,7 +172,7 @@ def join_across_projections(plan: _Plan, types: Types) -> _Plan:
 
 
 def _is_plain(projection: Projecting, types: Types) -> bool:
-    """Whether a projection only names variables, properties and parameters."""
+    """Whether a projection's items are only variables, properties, literals and parameters."""
     values = tuple(computed(projection.items).values())
     if not all(isinstance(value, (s.Property, s.Variable, *_GIVEN)) for value in values):
         return False
@@ -206,7 +206,7 @@ def _moved_before(
 
 
 def whole_patterns(plan: _Plan) -> _Plan:
-    """Make one ``MultiJoin`` of consecutive joins that share nodes."""
+    """Combine consecutive joins that share nodes into one ``MultiJoin``."""
     result: _Plan = []
     run: list[PatternJoin] = []
     for operator in plan:

@@ -2,7 +2,7 @@
 
 A ``Pipeline`` lists its operators in the order in which rows pass them. A variable can be read by
 all operators after the one that binds it, up to a ``Grouping`` or ``Deduplication`` that does not
-have it as a key. Variables from around a subquery can be read everywhere in it.
+have it as a key. A subquery can read its outer variables in all of its operators.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ __all__ = [
     "repeated_elements",
 ]
 
-Items = tuple[tuple[str, s.Expression], ...]  # variables with their values
+Items = tuple[tuple[str, s.Expression], ...]  # pairs of a variable and the expression for it
 
 _EFFECTS = frozenset((*UPDATING, s.CallProcedure, s.InTransactions))
 
@@ -101,7 +101,7 @@ class PatternJoin(LogicalOperator):
         return s.Match(self.patterns, all_of(self.predicates), self.optional)
 
     def without_variable(self, name: str) -> PatternJoin:
-        """Make a path or a repeated element anonymous, unless the join itself reads it."""
+        """Drop the variable ``name`` of a path or repeated element, unless the join reads it."""
         parts: list[s.PathPattern | s.NodePattern | s.RelationshipPattern] = [*self.patterns]
         steps = [step for path in self.patterns for step in path.relationships]
         parts += [part for step in steps for part in repeated_elements(step)]
@@ -126,9 +126,9 @@ class RecursiveJoin(PatternJoin):
         return self.patterns[-1] if self.patterns[-1].selector else None
 
     def each_length(self) -> list[PatternJoin]:
-        """Inner joins without recursion whose matches together are those of this join.
+        """Split this join into one fixed-length inner join for each length of its repetition.
 
-        Returns none unless the join has exactly one repetition, and that can be unrolled.
+        Returns an empty list unless the join has exactly one repetition, which can be unrolled.
         """
         recursive = [at for at, path in enumerate(self.patterns) if is_recursive(path)]
         if len(recursive) != 1:
@@ -196,7 +196,10 @@ class Unnest(LogicalOperator):
 
 @dataclass(frozen=True)
 class Selection(LogicalOperator):
-    """Keeps the rows that pass all predicates. A rejected row raises no error in later ones."""
+    """Keeps the rows that pass all predicates.
+
+    Once a predicate has rejected a row, the later predicates raise no error for it.
+    """
 
     predicates: tuple[s.Expression, ...]
 
@@ -225,7 +228,7 @@ class Deduplication(LogicalOperator):
 
 @dataclass(frozen=True)
 class Ordering(LogicalOperator):
-    """Sorts the rows, and keeps the order of equal ones."""
+    """ORDER BY: a stable sort of the rows."""
 
     keys: tuple[s.SortItem, ...]
 

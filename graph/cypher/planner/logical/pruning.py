@@ -132,7 +132,10 @@ class _Pruner:
         return grouping if found == grouping.aggregates else Grouping(grouping.keys, found)
 
     def _counts(self, name: str, listed: s.FunctionCall) -> Items:
-        """Return the counts that can replace a list, if any, and make later operators read them."""
+        """Replace later reads of the size of the collected list ``name`` by count aggregates.
+
+        Returns those aggregates, or () if the list itself is still needed.
+        """
         columns: dict[s.Expression, str] = {}
         later, has_written = [*self._later], False
         for at, operator in enumerate(later):
@@ -155,13 +158,13 @@ class _Pruner:
         return tuple((column, count) for count, column in columns.items())
 
     def _count_for(self, node: object, name: str, listed: s.FunctionCall) -> s.Expression | None:
-        """The count that equals ``node``, if that is the size of the whole or filtered list."""
+        """If ``node`` is the size of the (filtered) list ``name``, return an equivalent count."""
         if not isinstance(node, s.FunctionCall) or node.name != "size":
             return None
         value = listed.arguments[0]
         match node.arguments[0]:
             case s.Variable(source) if source == name:
-                # A map or list that is written out is never null.
+                # A map literal or list literal is never null.
                 is_built = isinstance(value, (s.ListLiteral, s.MapLiteral)) and not listed.distinct
                 is_each_row = is_built and not self._can_fail(value)
                 return s.CountStar() if is_each_row else replace(listed, name="count")
@@ -177,7 +180,7 @@ class _Pruner:
         return None
 
     def _without_list(self, grouping: Grouping) -> _Plan:
-        """Cancel a ``collect`` against its UNWIND, and return the replacing operators, if any."""
+        """Remove a ``collect`` and the UNWIND that undoes it. Return their replacement, or []."""
         (name, value), *others = grouping.aggregates
         if others or (listed := _as_collect(value)) is None or self._can_fail(listed):
             return []
@@ -224,7 +227,10 @@ def _as_collect(value: s.Expression) -> s.FunctionCall | None:
 
 
 def _after_aliases(plan: _Plan, name: str) -> tuple[int, set[str]]:
-    """Count the first operators that at most rename a variable, and return all of its names."""
+    """Skip the leading projections that compute nothing but aliases of the variable ``name``.
+
+    Returns the number of skipped operators, and the set of ``name`` and its aliases.
+    """
     names = {name}
     for at, operator in enumerate(plan):
         if not isinstance(operator, Projecting):

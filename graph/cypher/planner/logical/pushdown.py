@@ -61,7 +61,7 @@ __all__ = ["is_simple", "push_down_predicates"]
 
 _Plan = list[LogicalOperator]
 
-# A predicate passes at most this many operators, so that planning takes linear time.
+# A predicate moves past at most this many operators, so that planning takes linear time.
 _DISTANCE_MAX = 64
 # The maximum number of syntax nodes by which inlining one projection may enlarge a predicate.
 # Without a limit, each projection could double its size.
@@ -114,7 +114,10 @@ def _append(done: _Plan, operator: LogicalOperator, types: Types) -> None:
 
 
 def _push(done: _Plan, start: _Stop, types: Types) -> bool:
-    """Add a predicate to the earliest operator that takes it. Return whether it has moved."""
+    """Push a predicate into the earliest join that accepts it.
+
+    Returns True if the predicate has moved, and False if the caller must still test it.
+    """
     for at, test, is_near, same_rows in reversed([*_stops(done, start, types)]):
         target = done[at]
         if not isinstance(target, (DependentJoin, PatternJoin)):
@@ -166,7 +169,7 @@ def _stops(done: _Plan, start: _Stop, types: Types) -> Iterator[_Stop]:
 
 
 def _must_stay(test: s.Expression, types: Types) -> bool:
-    """Whether a predicate is not simple and can fail for some row, so that no join takes it."""
+    """Whether a predicate cannot move into a join, because it is not simple and may fail."""
     return not is_simple(test) and predicate_can_fail(test, types, by_row=True)
 
 
@@ -175,7 +178,7 @@ def _is_copy(test: s.Expression) -> bool:
 
 
 def _below(operator: LogicalOperator, test: s.Expression) -> s.Expression | None:
-    """A predicate in terms of an operator's input; None if it cannot pass the operator."""
+    """Rewrite a predicate for an operator's input. Return None if it cannot move below it."""
     names = free_variables(test)
     match operator:
         case Grouping(keys, aggregates) if not keys or not names.isdisjoint(dict(aggregates)):
@@ -266,7 +269,7 @@ def _into_join(
 def _existence(
     patterns: tuple[s.PathPattern, ...], where: s.Expression | None, own: Names
 ) -> s.Expression:
-    """``EXISTS { patterns WHERE ... }``, with new variables in place of the patterns' ``own``."""
+    """Build ``EXISTS { patterns WHERE where }``, with new names for the variables ``own``."""
     test = s.PatternPredicate(patterns, where, "subquery")
     return rename_variables(test, {name: derived_name(name, 0) for name in own})
 

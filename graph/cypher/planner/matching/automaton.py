@@ -1,4 +1,4 @@
-"""A path pattern as a finite automaton that accepts at least the pattern's paths.
+"""Translates a path pattern into a finite automaton that accepts a superset of its paths.
 
 The automaton tests only the predicates on a single node or relationship. It ignores relationship
 uniqueness, upper bounds, and predicates that span several steps. So if it accepts no walk between
@@ -35,7 +35,10 @@ _COPIES_MAX = 4
 
 
 def automaton_of(pattern: s.PathPattern, scope: Scope) -> tuple[Transition, ...]:
-    """The transitions from state 0 to the highest state. ``scope`` is bound before the path."""
+    """Build a pattern's automaton, which starts in state 0 and accepts in the highest state.
+
+    ``scope`` has the variables that are bound before the path.
+    """
     builder = _Builder(scope)
     builder.path(pattern, ends=False)
     return tuple(builder.transitions)
@@ -48,7 +51,7 @@ class _Builder:
         self.state = 0
 
     def path(self, path: s.PathPattern, *, ends: bool = True) -> None:
-        """Add a path, with or without the tests of the nodes at its ``ends``."""
+        """Add the transitions for a path. ``ends`` says whether to test its two end nodes."""
         for place, node in enumerate(path.nodes):
             if ends or 0 < place < len(path.relationships):
                 self._node(node, path.where)
@@ -85,7 +88,10 @@ class _Builder:
     def _local(
         self, tests: list[s.Expression | None], names: dict[str | None, str]
     ) -> s.Expression | None:
-        """The conjuncts that read only one step. ``names`` maps its variables to step columns."""
+        """Combine the conjuncts of ``tests`` that can be evaluated on a single hop.
+
+        ``names`` maps the hop's variables to the columns ``FROM``, ``EDGE`` and ``STEP``.
+        """
         renamed = {name: to for name, to in names.items() if name and name not in self.scope}
         parts = [rename_variables(part, renamed) for test in tests for part in conjuncts(test)]
         return all_of(
@@ -96,7 +102,7 @@ class _Builder:
         )
 
     def _next(self, transition: Transition) -> int:
-        """Add a transition from the newest state to a new one, which is returned."""
+        """Add a transition from the last state to a new state, and return the new state."""
         self.transitions.append(replace(transition, source=self.state, target=self.state + 1))
         self.state += 1
         return self.state

@@ -28,7 +28,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 __all__ = ["SIDES", "Estimates", "Reached"]
 
 SIDES = {s.Direction.OUT: "out", s.Direction.IN: "in", s.Direction.BOTH: "both"}
-# The expansion by which each node was reached.
+# Maps each node variable to the expansion that bound it.
 Reached = Mapping[str, Way]
 
 _HOPS_MAX = 8
@@ -46,7 +46,7 @@ class Estimates:
     statistics: Statistics
     labels: Mapping[str, Collection[str]]
     types: dict[str, tuple[str, ...]] = field(default_factory=dict)  # each relationship's types
-    # All predicates of the pattern that are about a single variable, by its name.
+    # The pattern's predicates that read only one variable, keyed by that variable.
     tests: dict[str, list[s.Expression]] = field(default_factory=dict)
     _measured_shares: dict[tuple[s.Expression, str, bool], float | None] = field(
         default_factory=dict
@@ -102,12 +102,12 @@ class Estimates:
         return float(min(paths, _ROWS_MAX))
 
     def _step_share(self, edge: Edge) -> float:
-        """The share of a repetition's steps that pass the conditions within it."""
+        """Estimate the selectivity of the predicate on each hop of a variable-length edge."""
         if edge.test is None:
             return 1.0
         if edge.test not in self._step_shares:
             tests = conjuncts(edge.test)
-            # Without labels of their own, the nodes along a path are taken to be like its ends.
+            # If the inner nodes of the path have no labels, assume those of an end node.
             around = self.labels.get(edge.right) or self.labels.get(edge.left, ())
             labels = {name: [*labels_in(tests, name)] or around for name in (FROM, STEP)}
             step = Estimates(self.statistics, labels, {**self.types, EDGE: edge.types})
@@ -118,7 +118,7 @@ class Estimates:
         return self._step_shares[edge.test]
 
     def reach(self, edge: Edge, source: str) -> float:
-        """The nodes that a search along the edge is expected to reach from ``source``."""
+        """Estimate how many nodes a search along the edge reaches from ``source``."""
         later = self.branching(edge, source)
         hops = _SEARCH_HOPS_MAX if edge.maximum is None else min(edge.maximum, _SEARCH_HOPS_MAX)
         first = max(self.statistics.degree(*self.way(edge, source)), 1.0)
@@ -140,7 +140,7 @@ class Estimates:
         return back < self.branching(edge, edge.left) and not edge.forwards
 
     def closing(self, edge: Edge) -> float:
-        """Relationships expected between two nodes that are both bound."""
+        """Estimate how many matches of an edge connect a given pair of bound nodes."""
         return self.fan_out(edge, edge.left) / self.nodes(edge.right)
 
     def share(self, predicate: s.Expression, reached: Reached) -> float:
@@ -159,7 +159,10 @@ class Estimates:
         return self._sampled_share(predicate, reached) or self._guessed_share(predicate)
 
     def join_share(self, keys: Iterable[s.Expression], rows: float) -> float:
-        """Estimate the selectivity of a join on the equalities ``keys``. One side has ``rows``."""
+        """Estimate the selectivity of a join on the equalities ``keys``.
+
+        ``rows`` is the size of one side. It is used for a key without index statistics.
+        """
         return 1 / prod(self._distinct(key) or max(float(rows**0.5), 1.0) for key in keys)
 
     def _distinct(self, equality: s.Expression) -> float:
@@ -241,11 +244,11 @@ class Estimates:
         if (sampled := self._sampled(name := value.subject.name)) is None:
             return None
         present, distinct = self.statistics.values(*sampled, value.key)
-        # A node that a relationship has led to is probably of the kind that has the property.
+        # Assume that an unlabelled node that an expansion has reached has the property.
         return 1.0 if sampled[1] is None and name in reached else present, distinct
 
     def _sampled(self, name: str) -> tuple[str, str | None] | None:
-        """The kind of entity and the label or type of a variable, if it is worth a sample."""
+        """Return the (entity, label or type) to sample for a variable; None if not worthwhile."""
         types = self.types.get(name, ())
         if len(types) == 1 and self.statistics.type_count(types[0]) >= _SAMPLED_MIN:
             # With only one relationship, there is no join order that a sample could improve.

@@ -19,7 +19,8 @@ from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
 __all__ = ["apart_from_rows", "continues_pattern", "may_join"]
 
-# From this many rows, one search for all paths is cheaper than a narrower search per row.
+# With at least this many input rows, one search for all paths is cheaper than a narrower search per
+# row.
 _MANY_ROWS = 10
 
 

@@ -1,4 +1,4 @@
-"""Planning of selected paths: ``SHORTEST 2 GROUPS (a) ((x)-->(y)-->(z))+ (b)``.
+"""Plans paths with a selector, such as ``SHORTEST 2 GROUPS (a) ((x)-->(y)-->(z))+ (b)``.
 
 If the path is one repeated step, the solver plans a search. For any other path, an inner plan lists
 the paths between its two end nodes, and the shortest are selected. The end nodes are found first,
@@ -64,7 +64,7 @@ def any_steps(pattern: s.PathPattern) -> s.RelationshipPattern:
 
 
 def is_one_search(pattern: s.PathPattern) -> bool:
-    """Whether a selected path is a single step repeated, with no predicate on the whole."""
+    """Whether a path with a selector repeats one relationship, and has no whole-path predicate."""
     if pattern.where is not None or len(pattern.relationships) != 1 or pattern.mode is not None:
         return False
     step = pattern.relationships[0]

@@ -56,7 +56,8 @@ class Edge:
     weight: s.Expression | None = None
     search: s.PathSearch | None = None
     path: str | None = None
-    # The repeated path, unless it is one relationship that ``test`` can check step by step.
+    # The repeated subpattern of a quantified path. It is None for a single relationship that
+    # ``test`` can check hop by hop.
     group: s.PathPattern | None = None
     lists: tuple[str, ...] = ()  # the variables of ``group``, which are lists outside it
     selector: s.PathSelector | None = None
@@ -113,7 +114,7 @@ def of_step(function: s.Lambda) -> s.Expression:
 
 
 def step_test(path: s.PathPattern) -> s.Expression | None:
-    """The predicate on each step of a repeated path of one relationship."""
+    """Combine the conditions of a one-relationship path into a predicate on the step columns."""
     parts: list[s.NodePattern | s.RelationshipPattern] = [*path.nodes, *path.singles]
     columns = [*zip(parts, (p.FROM, p.STEP, p.EDGE), strict=True)]
     left, right, own = (own_tests(part, column) for part, column in columns)
@@ -139,8 +140,10 @@ def own_tests(part: s.NodePattern | s.RelationshipPattern, column: str) -> Itera
 
 
 def judged_by_steps(path: s.PathPattern) -> bool:
-    """Whether a quantified path can be tested step by step: it has one relationship, different end
-    variables, and no patterns in its predicates."""
+    """Whether a quantified path can be tested one hop at a time.
+
+    It must have one relationship, different end variables, and no patterns in its predicates.
+    """
     if len(path.relationships) != 1 or has_pattern(path):
         return False
     first, last = path.nodes
@@ -168,13 +171,19 @@ def _has_any(subject: s.Expression, values: tuple[s.Expression, ...]) -> s.Match
 
 
 def named_types(edge: Edge, tests: list[s.Expression], bound: Set[str]) -> s.DynamicLabels | None:
-    """The dynamic types that a predicate requires of an untyped edge, if they are known by now."""
+    """Return the dynamic types that a predicate requires of an edge without static types.
+
+    Returns None unless they can be computed from the variables ``bound``.
+    """
     found = (named_by(test, s.Variable(edge.variable)) for test in tests if not edge.types)
     return next((each for each in found if each and free_variables(each) <= bound), None)
 
 
 def join_key(test: s.Expression, bound: Set[str], alone: Set[str]) -> tuple[s.Expression, ...]:
-    """The two sides of an equality that joins ``bound`` with ``alone``; none for other tests."""
+    """If ``test`` is an equi-join predicate, return its two sides. Otherwise return ().
+
+    The first side reads only variables in ``bound``, and the second only those in ``alone``.
+    """
     for left, right in equal_sides(test):
         if set() < free_variables(left) <= bound and set() < free_variables(right) <= alone:
             return () if has_pattern(test) else (left, right)
@@ -204,7 +213,7 @@ class PatternGraph:
         return [each.expression for each in self.predicates if name in each.variables]
 
     def as_label_test(self, test: s.Expression) -> s.MatchesLabels | None:
-        """The label expression for ``'A' IN labels(n)``, ``type(r) = 'A'`` and their like."""
+        """Rewrite a test such as ``'A' IN labels(n)`` or ``type(r) = 'A'`` as a label test."""
         match test:
             case s.Binary("OR"):
                 branches = junction_operands(test, "OR")
@@ -221,7 +230,7 @@ class PatternGraph:
         return None
 
     def component(self, names: Iterable[str]) -> set[str]:
-        """The nodes and edges that are connected with one of ``names``, and these themselves."""
+        """Return ``names`` and all node and edge variables that are connected to them."""
         touching: dict[str, list[str]] = {}
         for edge in self.edges:
             for name in edge.parts:

@@ -133,7 +133,7 @@ class PatternSolver:
         self.graph = PatternGraph()
         self.solved: list[Edge] = []
         self.inside: list[s.Expression] = []  # predicates written inside the patterns
-        # All variables except the local ones of subqueries.
+        # All variables of the pattern and its input, except those that are local to a subquery.
         self.names: frozenset[str] = frozenset()
         self.estimates = Estimates(context.statistics, self.graph.labels)
         self.reached = {name: way for name, way in context.reached.items() if name in scope}
@@ -288,7 +288,7 @@ class PatternSolver:
         return self.plan, self.scope
 
     def _coerce_bound(self) -> None:
-        """Bound variables of unknown kind that the pattern uses become columns of ids."""
+        """Convert the outer variables that the pattern uses into node or relationship columns."""
         nodes = [(name, Kind.NODE) for name in self.graph.nodes]
         edges = [(e.variable, Kind.RELATIONSHIP) for e in self.graph.edges if not e.many]
         for name, kind in nodes + edges:
@@ -303,7 +303,10 @@ class PatternSolver:
                 self.graph.predicates.append(Predicate(found, frozenset((name,))))
 
     def _filter_bound(self, *current: Edge) -> None:
-        """Test the predicates whose variables are bound. ``current`` is about to be expanded."""
+        """Add filters for the predicates whose variables are all bound.
+
+        ``current`` are edges that were removed from the graph, but are not expanded yet.
+        """
         ready = [each for each in self.graph.predicates if each.variables <= self.bound]
         if not ready:
             return
@@ -322,16 +325,20 @@ class PatternSolver:
                 self._filter(test, is_last=not waiting and self._is_complete())
 
     def _precedes_long_pattern(self) -> bool:
-        """Whether no edge is solved yet, and a repetition and further edges will follow.
+        """Whether no edge is planned yet, and there are several, at least one of variable length.
 
-        A recheck would carry the first node through all of them, so that no rule could merge rows.
+        A recheck at the end would need the first node's column in all of these steps, which would
+        keep rules from merging duplicate rows.
         """
         edges = self.graph.edges
         is_long = not self.solved and len(edges) > 1 and any(edge.many for edge in edges)
         return is_long and not self.depth
 
     def _guarded_filter(self, test: s.Expression, waiting: list[Predicate], *edges: Edge) -> None:
-        """Add a filter that raises errors only for rows that pass ``waiting`` and then match."""
+        """Add a filter that raises an error only for a row that would otherwise match.
+
+        Such a row passes the predicates ``waiting``, and matches the rest of the pattern.
+        """
         step = p.Filter(*self.context.lift(self.plan, test, self.scope), rows=self._passing(test))
         if self.enclosing is not None:
             step = self.rechecks.guarded_filter(step, self.enclosing.without([test]))
@@ -347,7 +354,7 @@ class PatternSolver:
         return self.plan.rows * (1.0 if is_counted else self.estimates.share(test, self.reached))
 
     def _is_complete(self) -> bool:
-        """Whether all of the pattern is bound, and no predicate waits."""
+        """Whether all variables of the pattern are bound, and all predicates are planned."""
         graph = self.graph
         is_bound = not graph.edges and not graph.predicates and self.names <= self.bound
         return is_bound and self.clauses > 0
@@ -415,7 +422,7 @@ class PatternSolver:
         return [edge for edge in listed if edge.needs <= self.bound and not edge.forwards]
 
     def _source(self, edge: Edge) -> str:
-        """An end that is bound, the left one if both are."""
+        """Return the bound end of an edge, or the left end if both are bound."""
         return edge.left if edge.left in self.bound else edge.right
 
     def _edge_cost(self, edge: Edge) -> float | None:
@@ -534,7 +541,7 @@ class PatternSolver:
             self.scope[step.total] = PLAIN
 
     def _repeat(self, edge: Edge, bound: tuple[bool, bool], others: tuple[str, ...]) -> None:
-        """Follow a quantified path that takes a plan of its own for each repetition."""
+        """Plan a quantified path as a ``Repeat``, which runs an inner plan per repetition."""
         assert edge.group is not None
         context, near, row = self.context, self._source(edge), self.context.fresh("row")
         begin, *_, end = (str(node.variable) for node in edge.group.nodes[:: 1 if bound[0] else -1])
@@ -622,7 +629,7 @@ class PatternSolver:
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
 
     def _repays_scan(self, large: AccessPath, smallest: AccessPath) -> bool:
-        """Whether the predicates of a large start are selective enough to consider that start."""
+        """Whether a large scan's predicates are selective enough to consider starting there."""
         if (kept := self._kept(large)) > large.rows * _SELECTIVE_SHARE:
             return False
         # With moderate selectivity, the whole plan must be clearly cheaper, and not just its scan.
@@ -685,7 +692,10 @@ class PatternSolver:
         return cost + min(onward, self._pooled_cost(start.variable))
 
     def _pooled_cost(self, source: str) -> float:
-        """Bound the cost of one search from all sources at once; infinite if not applicable."""
+        """Return an upper bound on the cost of one multi-source search from all ``source`` nodes.
+
+        Returns infinity if the pattern does not allow such a search.
+        """
         if len(self.graph.edges) != 1 or not self.context.distinct_ends:
             return inf
         edge = self.graph.edges[0]
@@ -774,7 +784,10 @@ class PatternSolver:
     # ----------------------------------------------------------------- joins
 
     def _apart(self, start: AccessPath) -> set[str]:
-        """The variables to plan as the other side of a join; none if ``start`` runs per row."""
+        """Choose the variables to plan independently, as the right side of a join.
+
+        Returns an empty set if ``start`` should instead run for each input row.
+        """
         alone = {start.variable}
         if start.needs(self.bound):
             return alone if self._cheaper_joined(start) else set()
@@ -824,7 +837,7 @@ class PatternSolver:
         plan = self.plan
         while isinstance(plan, (p.Filter, p.IndexSeek, p.IdSeek)) and repeats_no_rows(plan):
             plan = plan.input
-        # Any other variable comes from the rows around an inner plan, which may be many.
+        # A variable that this plan did not bind comes from outer rows, of which there may be many.
         return isinstance(plan, p.Argument) and self.bound <= columns_of(self.plan)
 
     def _join(self, names: set[str]) -> None:

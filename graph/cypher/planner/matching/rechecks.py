@@ -15,8 +15,8 @@ failed row, and rely on the remainder alone: a path search, a scan by dynamic la
 by ``row.key``.
 
 Assertions and random predicates also rely on the remainder, because a recheck would evaluate them
-twice. An assertion is never excused by a later clause. A filter before a long pattern with a
-repetition uses the remainder, too, so that its columns can be dropped early.
+twice. An assertion fails even if a later clause would drop the row. A filter before a long pattern
+with a repetition uses the remainder, too, so that its columns can be dropped early.
 """
 
 from __future__ import annotations
@@ -66,13 +66,13 @@ class Rechecks:
         self._outer = outer
         self._types = {**context.types_of(outer)}
         self._written: list[s.Expression] = []
-        self._clause_start = 0  # the place in ``_written`` of the last clause's first predicate
+        self._clause_start = 0  # the index in ``_written`` of the current clause's first predicate
         self._copies: list[s.Expression] = []
         # Maps the ``id()`` of each predicate with deferred errors to the step that tests it again.
         self._pending: dict[int, p.Filter | p.SemiApply] = {}
 
     def add_patterns(self, patterns: Patterns) -> None:
-        """Begin a clause."""
+        """Record the start of a MATCH clause, and the types of its variables."""
         self._types |= pattern_types(patterns)
         self._clause_start = len(self._written)
 
@@ -99,7 +99,10 @@ class Rechecks:
         return replace(step, input=plan, timing=p.Timing.EARLY, rows=rows)
 
     def needs_guard(self, test: s.Expression) -> bool:
-        """Whether a predicate has no recheck, and the join order decides which rows it sees."""
+        """Whether a predicate needs ``guarded_filter``.
+
+        It does if it cannot be evaluated twice, and the join order decides which rows it sees.
+        """
         if type(test) is s.HasLabels or is_repeatable(test):
             return False
         if self._is_copy(test) or free_variables(test) <= self._outer.keys():

@@ -38,7 +38,10 @@ __all__ = ["RemainderPlanner"]
 
 
 class RemainderPlanner:
-    """Each public method makes one plan, whose only column is ``plan.REMAINDER_RESULT``."""
+    """Plans the queries that decide whether an error affects a match of the pattern.
+
+    Each public method returns one plan, whose only column is ``plan.REMAINDER_RESULT``.
+    """
 
     def __init__(
         self, remainder: PatternRemainder, statistics: Statistics, scope: Scope, rows: float
@@ -48,9 +51,9 @@ class RemainderPlanner:
         self._scope, self._input = scope, p.Argument(rows=rows)
 
     def matching_rows(self) -> p.Plan:
-        """Keeps the input rows for which the remainder has a match.
+        """Plan a filter that keeps the input rows for which the rest of the pattern has a match.
 
-        A part that depends on no row is searched once, and not as a product with the rows.
+        A part of the pattern that is independent of the input is matched once for all rows.
         """
         graph, fresh = self._graph(), self._context.fresh
         apart = graph.split_off(_unconnected(graph, self._scope))
@@ -96,11 +99,15 @@ class RemainderPlanner:
         return p.Distinct(_result(plan, s.Literal(0)), (p.REMAINDER_RESULT,))
 
     def checked_paths(self) -> p.Plan:
-        """Gives the path length of each match, and raises the error if one has a failed step."""
+        """Plan a query that lists the matches, and outputs the path length of each.
+
+        If a condition fails with an error on a hop of a match, the query raises that error.
+        """
         assert self._steps is not None
         steps, edge = self._steps, self._steps.applied(failure_passes=True)
         if edge.weight is not None:
-            # A step without a weight matters only if the path takes it when it costs nothing.
+            # Give a hop with an invalid weight the cost 0. Its error matters only if the best path
+            # then uses that hop.
             has_weight = on_error(is_number(edge.weight), passes=False)
             edge.weight = s.Case(None, ((has_weight, edge.weight),), s.Literal(0))
         if edge.searched:
@@ -116,9 +123,10 @@ class RemainderPlanner:
         return _result(plan, s.Case(None, ((each, length),), s.Literal(0)))
 
     def _step_lists(self, edge: Edge, graph: PatternGraph, read: Names) -> dict[str, s.Expression]:
-        """Map at least one variable of a step, and all that are ``read``, to their lists of values.
+        """Map the per-hop variables in ``read`` to the lists of their values along the path.
 
-        If the lists need the edge's path, it is added to ``graph``.
+        The result has at least one entry. If the lists need the edge's path, a step that builds it
+        is added to ``graph``.
         """
         if edge.group is not None:
             names = [name for name in edge.lists if name in read] or edge.lists[:1]
@@ -135,7 +143,10 @@ class RemainderPlanner:
     def _for_each_step(
         self, test: s.Expression, lists: dict[str, s.Expression], length: s.Expression
     ) -> s.Expression:
-        """The predicate that ``test`` holds at each of the first ``length`` places of ``lists``."""
+        """Build a predicate that ``test`` holds for each of a path's ``length`` hops.
+
+        ``lists`` maps each per-hop variable to the list of its values.
+        """
         names = {name: self._context.fresh("x") for name in lists}
         test = rename_variables(test, names)
         if len(lists) == 1:
@@ -143,7 +154,8 @@ class RemainderPlanner:
             return s.Quantifier("all", names[name], values, test)
         at = s.Variable(self._context.fresh("i"))
         items = {names[name]: s.Index(values, at) for name, values in lists.items()}
-        if has_pattern(test):  # a pattern needs variables, which lists of one element can bind
+        # A pattern needs real variables, so bind each by ``all(x IN [item] WHERE ...)``.
+        if has_pattern(test):
             for name, item in items.items():
                 test = s.Quantifier("all", name, s.ListLiteral((item,)), test)
         else:
@@ -152,7 +164,7 @@ class RemainderPlanner:
         return s.Quantifier("all", at.name, places, test)
 
     def _part(self, edge: Edge, ends: tuple[str, str], least: int, most: int | None) -> Edge:
-        """A plain repetition of an edge's step, with variables of its own."""
+        """Copy an edge with fresh variables, and ``least`` to ``most`` hops between ``ends``."""
         fresh = self._context.fresh
         names = {name: fresh("v") for name in edge.lists}
         part = Edge(fresh("r"), *ends, edge.types, edge.direction, True, least, most, edge.test)
@@ -161,7 +173,10 @@ class RemainderPlanner:
         return part
 
     def _graph(self, added: Sequence[Edge] = ()) -> PatternGraph:
-        """The remainder with some more edges, without the parts that need a missing column."""
+        """Build the pattern graph of the remainder and the edges ``added``.
+
+        Edges and predicates are left out if they need a column that the input lacks.
+        """
         old, _, bound, names, _ = self._unmatched
         edges = [*added, *map(replace, old.edges)]
         nodes = [name for name in old.nodes if name not in bound]
@@ -216,7 +231,7 @@ def _variables_of(edge: Edge) -> set[str]:
 
 
 def _unconnected(graph: PatternGraph, scope: Scope) -> set[str]:
-    """The nodes and edges that no edge or predicate connects with the variables of the rows."""
+    """The node and edge variables that no edge or predicate connects to the input's ``scope``."""
     links = [{*edge.parts, *edge.needs, *_variables_of(edge)} for edge in graph.edges]
     links += [{*each.variables} for each in graph.predicates]
     # ``split_off`` moves neither paths nor predicates with patterns, so their variables stay.

@@ -71,7 +71,7 @@ def is_number(value: s.Expression) -> s.Expression:
 
 
 def compared_value(test: s.Expression, types: Types) -> s.Expression | None:
-    """The other operand, if a predicate compares a property of a node or relationship."""
+    """For a comparison of an entity's property, such as ``n.key < value``, return ``value``."""
     for subject, _, value in readings(test):
         match subject:
             case s.Property(s.Variable(name)) if types.get(name) in ENTITIES:
@@ -80,7 +80,10 @@ def compared_value(test: s.Expression, types: Types) -> s.Expression | None:
 
 
 class StepConditions(NamedTuple):
-    """The conditions on each step of a path. ``edge`` is the path without any of them."""
+    """The conditions on each hop of a path, split by whether they can raise an error.
+
+    ``edge`` is the variable-length edge with these conditions removed.
+    """
 
     edge: Edge
     fallible: list[s.Expression]
@@ -101,7 +104,7 @@ class StepConditions(NamedTuple):
 
 
 def step_conditions(edge: Edge, types: Types) -> StepConditions | None:
-    """The conditions on an edge's steps; None unless one has an error that can be postponed."""
+    """Collect the conditions on each hop of an edge. Return None if none of them can fail."""
     if (group := edge.group) is not None:
         parts: list[s.NodePattern | s.RelationshipPattern] = [*group.nodes, *group.singles]
         own = [test for part in parts for test in own_tests(part, str(part.variable))]
@@ -146,8 +149,8 @@ def _without_conditions(group: s.PathPattern) -> s.PathPattern:
 class Unmatched(NamedTuple):
     """A copy of a solver's state before one step.
 
-    ``names`` are all variables of the pattern and of its input. ``depth`` counts the remainders
-    within which the solver runs.
+    ``names`` are all variables of the pattern and of its input. ``depth`` is the nesting depth of
+    remainder plans, which is 0 for the original pattern.
     """
 
     graph: PatternGraph
@@ -186,5 +189,5 @@ class PatternRemainder(p.Remainder):
         del self._context.statistics
 
     def context(self, statistics: Statistics) -> PlannerContext:
-        """A context that continues the planning with current statistics."""
+        """Return a copy of the saved planner context that uses the given ``statistics``."""
         return replace(self._context, statistics=statistics, labels={}, reached={})

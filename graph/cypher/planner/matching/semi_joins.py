@@ -1,8 +1,9 @@
 """Semi-joins as access paths: finds a node from the other end of an EXISTS pattern.
 
 ``MATCH (p:Post) WHERE EXISTS { (p)<-[:WROTE]-(:User {id: $id}) }`` is how GraphQL libraries filter
-by a relationship. Tested for each post, it costs as much as all posts. The pattern alone, with
-``p`` not bound, begins at the user and finds the few posts that can pass. The predicate stays.
+by a relationship. As a filter, the predicate is tested for every post. Planned on its own, with
+``p`` unbound, the pattern begins at the user and finds the few posts that can pass. The predicate
+still runs as a filter.
 
 An OR of such predicates becomes the union of the access paths of its branches.
 """

@@ -1,4 +1,4 @@
-"""Predicates of a MATCH on the path that ``shortestPath(...)`` finds.
+"""Plans ``shortestPath(...)`` when the WHERE clause has predicates on the path.
 
 As in Neo4j, the result is the shortest path that satisfies the predicates. A predicate on all
 relationships or nodes becomes a test of each step of the search. Any other predicate turns the
@@ -23,7 +23,7 @@ __all__ = ["plan_shortest"]
 def plan_shortest(
     context: PlannerContext, plan: Plan, patterns: Patterns, where: s.Expression, scope: Scope
 ) -> Planned | None:
-    """Plan patterns with a predicate on their shortest path. Return None if there is none."""
+    """Plan ``shortestPath`` patterns whose path ``where`` reads. Return None if it reads none."""
     found, left = list(patterns), list[s.Expression]()
     for predicate in conjuncts(where):
         for place, pattern in enumerate(found):
@@ -54,7 +54,10 @@ def plan_shortest(
 def _tested(
     context: PlannerContext, pattern: s.PathPattern, predicate: s.Expression
 ) -> tuple[s.PathPattern, list[s.Expression]] | None:
-    """Move a predicate into a path's steps. Also return the tests for the path's first node."""
+    """Push an ``all(...)`` predicate down into the per-hop filter of a ``shortestPath``.
+
+    Returns the new pattern and the predicates left to test on its first node, or None on failure.
+    """
     if not isinstance(predicate, s.Quantifier) or predicate.quantifier != "all":
         return None
     judged = "" if pattern.shortest is None else judges_each(pattern, predicate)
