@@ -158,7 +158,8 @@ def unpack_message(
         raise PackStreamError(f"a string is not UTF-8: {error.reason}") from None
     if at != len(data):
         raise PackStreamError(
-            f"a message of {len(data)} bytes holds a structure of {at} bytes: they must be equal"
+            f"a message of {len(data)} bytes holds a structure of {at} bytes: the two lengths "
+            "must be equal"
         )
     return tag, fields
 

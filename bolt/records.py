@@ -65,7 +65,10 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
         cells = [pack_column(column) for column in columns]
     if any(len(column) != count for column in cells):
         lengths = [len(column) for column in cells]
-        raise LocalProtocolError(f"columns of {lengths} values cannot make {count} rows")
+        raise LocalProtocolError(
+            f"each column must have a value for each of {count} rows, but their lengths are "
+            f"{lengths}"
+        )
     head = _RECORD + list_header(len(columns))
     if not cells:
         return frame(head) * count

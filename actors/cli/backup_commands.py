@@ -217,7 +217,10 @@ def _backup(
         )
     location, name = (location_of(target), "") if every or keep else resolve(target)
     if source is not None and (database or users or branches or not name):
-        raise click.UsageError("--from copies a whole backup to a single file")
+        raise click.UsageError(
+            "--from copies a whole backup to a single file, so the target must be a file, and "
+            "--database, --users and --branches cannot be given"
+        )
     database, wanted = database or SYSTEM_DATABASE, BackupRequest(users, branches)
     if source is None:
         # If ``address`` is a data directory, a scheduled backup opens it for writing. Opening it

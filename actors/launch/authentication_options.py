@@ -171,7 +171,9 @@ def _parted(text: str, place: str) -> tuple[str, str]:
     line = text.strip("\r\n")
     match = re.fullmatch(r"([^:/\r\n]*)[:/]([^\r\n]*)", line)
     if match is None:
-        raise ConfigurationError(place, "", "this is not name:password", f"write {_FORM}")
+        raise ConfigurationError(
+            place, "", "the login does not have the form name:password", f"write {_FORM}"
+        )
     return match[1], match[2]
 
 

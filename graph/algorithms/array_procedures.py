@@ -82,7 +82,9 @@ def _start(call: Call, options: Options) -> tuple[Neighbours, IntArray, int]:
     if direction not in ("in", "out", "both"):
         raise CypherArgumentError("The direction must be 'in', 'out' or 'both'.")
     if not isinstance(data, bytes) or len(data) % 8:
-        raise CypherArgumentError("The nodes must be ids of 8 little-endian bytes each.")
+        raise CypherArgumentError(
+            "The option `nodes` must be a byte array of node ids, with 8 little-endian bytes each."
+        )
     labels, types = _names(options, "labels"), _names(options, "types")
     graph = Neighbours(call.root, call.budget, labels, types, direction)
     nodes = np.frombuffer(data, "<i8").astype(np.int64)

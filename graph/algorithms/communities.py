@@ -107,10 +107,10 @@ def undirected(graph: Graph, budget: Budget) -> Any:
 def _weights(graph: Graph, direction: str, budget: Budget) -> Any:
     """The matrix of positive weights, in which parallel relationships are added up."""
     if graph.weights is not None and bool((graph.weights < 0).any()):
-        raise CypherArgumentError("Communities cannot be found with negative weights.")
+        raise CypherArgumentError("Community detection does not support negative weights.")
     if graph.weights is not None and graph.weights.max(initial=0) > _WEIGHT_MAX:
         raise CypherArgumentError(
-            f"Communities cannot be found with weights above {_WEIGHT_MAX:g}. Scale them down."
+            f"Community detection does not support weights above {_WEIGHT_MAX:g}. Scale them down."
         )
     budget.charge(48 * len(graph.sources) + 64 * graph.count)
     matrix = graph.matrix(direction)

@@ -72,7 +72,9 @@ class UserCatalog:
             return next((each for each in others if name_of(each.owner) == owner), None)
         if len(others) > 1:
             owners = ", ".join(f"'{name_of(each.owner)}'" for each in others)
-            raise refusal(f"The users {owners} each have a graph `{name}`. Choose by `username`.")
+            raise refusal(
+                f"The users {owners} each have a graph `{name}`. Name the owner with `username`."
+            )
         return others[0] if others else None
 
     def get(self, name: Any, owner: str | None = None) -> StoredProjection:

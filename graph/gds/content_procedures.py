@@ -194,7 +194,10 @@ def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
     target, way = configuration["mutateRelationshipType"], configuration["aggregation"]
     header = projection.types[source].header
     if not target or header["undirected"]:
-        raise refusal("Give a directed `relationshipType`, and a new `mutateRelationshipType`.")
+        raise refusal(
+            "To make relationships undirected, give a directed `relationshipType`, and a name "
+            "for the new type as `mutateRelationshipType`."
+        )
     check_new_type(projection, target)
     named = way if isinstance(way, Mapping) else dict.fromkeys(("", *header["properties"]), way)
     ways = {key: str(each or "NONE").upper() for key, each in named.items()}

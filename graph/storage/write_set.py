@@ -409,8 +409,8 @@ class WriteSet:
         rows, starts, ends = _ids(ids), _ids(sources), _ids(targets)
         if not len(rows) == len(starts) == len(ends):
             raise GraphError(
-                f"{len(rows)} relationships need as many sources ({len(starts)}) and targets "
-                f"({len(ends)})"
+                f"{len(rows)} relationships need as many sources and targets, but got "
+                f"{len(starts)} sources and {len(ends)} targets"
             )
         _check_name(type)
         columns = _checked(properties, len(rows), self.allows_nested)

@@ -120,7 +120,9 @@ def _filled(new: str, place: Any) -> Iterator[str]:
         try:
             yield place[int(digits) if digits else name] or ""
         except IndexError:
-            raise ValueError(f"No group {digits or name}") from None
+            raise ValueError(
+                f"No group {digits or name} exists in the regular expression"
+            ) from None
     yield new[at:]
 
 

@@ -95,4 +95,4 @@ def _address(provider: Any, node: str) -> str:
         if address:
             return str(address)
         time.sleep(POLL_SECONDS)
-    raise RayftError(f"machine {node} does not run after {MACHINE_SECONDS_MAX:.0f} s")
+    raise RayftError(f"machine {node} is still not running after {MACHINE_SECONDS_MAX:.0f} s")

@@ -82,7 +82,7 @@ class HostFacts:
                 unreachable=unreachable,
             )
         except (ValueError, KeyError, TypeError, IndexError):
-            raise RayftError(f"python3 does not run there: {text[-500:]}") from None
+            raise RayftError(f"python3 does not run on the host: {text[-500:]}") from None
 
     @staticmethod
     def of_this_host() -> HostFacts:

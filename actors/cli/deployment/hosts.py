@@ -101,7 +101,10 @@ class Launch:
             provider, auth = found["provider"], found["auth"]
             local = provider["type"] == "local"
             if not local and find is None:
-                raise RayftError(f"{file}: its hosts are machines of a cloud ({provider['type']})")
+                raise RayftError(
+                    f"{file}: its hosts are machines of a cloud ({provider['type']}), but this "
+                    "command needs a fixed list of hosts (provider type local)"
+                )
             workers = provider["worker_ips"] if local or find is None else find(found)
             common = found.get("setup_commands") or []
             setup = found.get("worker_setup_commands") or []
@@ -276,7 +279,7 @@ def _start(launch: Launch, host: str, here: HostFacts) -> str:
         for problem in problems:
             report(str(problem))
         if any(problem.fatal for problem in problems):
-            raise HostFailed("it is not started")
+            raise HostFailed("the host is not started, because it failed the checks above")
         for command in launch.start:
             shell.run(command, report=report)
     except (RayftError, subprocess.TimeoutExpired) as error:

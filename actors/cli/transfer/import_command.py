@@ -432,7 +432,10 @@ def _copy(
     elif not schema.problems or flags["yes"] or _copies_rest():
         _write_copy(cluster, graph, schema, str(source), flags["bad_tolerance"])
     else:
-        raise Failed("nothing was imported. --yes copies everything that is supported")
+        raise Failed(
+            "nothing was imported, because parts of the source's schema are not supported. --yes "
+            "copies everything that is supported"
+        )
     if schema.problems:
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 

@@ -348,8 +348,8 @@ def _check(before: Users, after: Users) -> None:
         )
     if before.has_administrator and not after.has_administrator:
         raise refused(
-            "With the backup's denials, the cluster would have no administrator left. Create one "
-            "whose name the backup does not have"
+            "If the backup's DENY rules were restored, the cluster would have no administrator "
+            "left. First create an administrator whose name is not in the backup"
         )
 
 

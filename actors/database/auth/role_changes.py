@@ -294,8 +294,8 @@ def _check_no_other_rule_grants(named: _Privileges, held: Iterable[RolePrivilege
     for one in held:
         if not one.denied and (one.element, one.name, one.key) in revoked:
             raise refused(
-                f"{one.key} on :{one.name:.100} comes from a rule for another list of labels or "
-                "types. Revoke it with the list that SHOW PRIVILEGES FOR shows"
+                f"{one.key} on :{one.name:.100} was granted for another list of labels or types "
+                "than this REVOKE names. Revoke it with the list that SHOW PRIVILEGES FOR shows"
             )
 
 
@@ -322,9 +322,9 @@ def _check_opens_nothing_else(
         holders.add((Permissions([users.roles[name]]), True))
     if any(waits_for_access(each.in_database(default.number, home)) for each, home in holders):
         raise refused(
-            f"This first grant would open the database '{default.name}' to '{name}', and grants "
-            f"made in Neo4j's syntax would take effect there. Write GRANT DATABASE d TO {name} "
-            "first"
+            f"A first grant in Memgraph's syntax would open the database '{default.name}' to "
+            f"'{name}', and earlier grants in Neo4j's syntax would then take effect there, too. "
+            f"Write GRANT DATABASE d TO {name} first, where d is the intended database"
         )
 
 

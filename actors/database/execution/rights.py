@@ -138,7 +138,7 @@ class PrivilegeGuard:
                 continue
             _check_password(request, user)
             if users.permissions(user).is_empty:
-                raise _forbidden("This needs a role with privileges", user, users)
+                raise _forbidden("This request needs a role with privileges", user, users)
             admitted.add(who)
             if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is PrivilegeScope.DBMS:
                 self.require(request, need)
@@ -179,7 +179,9 @@ class PrivilegeGuard:
             self.require(request, need, database)
         if type(request) is requests.StorageInfo and not self._allowed(request, database).sees_all:
             raise GraphError(
-                "The sizes of the graph are hidden from this user.", code=codes.FORBIDDEN
+                "The storage statistics are hidden from this user, who may not read the whole "
+                "graph.",
+                code=codes.FORBIDDEN,
             )
 
     def authorize(
@@ -212,7 +214,8 @@ class PrivilegeGuard:
         who = request.login, request.token_user, request.impersonated
         if who != (first.login, first.token_user, first.impersonated):
             raise GraphError(
-                "Another user has begun this transaction, so it was rolled back.",
+                "Another user has begun this transaction, and only that user may continue it. "
+                "The transaction was rolled back.",
                 code=codes.FORBIDDEN,
             )
 

@@ -124,8 +124,9 @@ def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog
         raise refused(f"A group must have 1 to {SERVERS_MAX} different servers")
     if not change.servers and (len(servers) == 2 or len(servers) < min(len(load), _SERVERS)):
         raise refused(
-            f"Fewer than {_SERVERS} hosts are running that may hold graphs, so the group would not "
-            "survive the loss of one. Start more, or name its servers: CREATE GROUP ON SERVERS 1"
+            f"Fewer than {_SERVERS} hosts are running, not counting witnesses, so the new group "
+            "would not survive the loss of one. Start more hosts, or name the group's servers: "
+            "CREATE GROUP ON SERVERS 1"
         )
     for server in servers:
         if server not in change.hosts:

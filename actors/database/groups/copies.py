@@ -205,9 +205,9 @@ def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
     # empty.
     if now.started and not version:
         raise refused(
-            f"Group {copy.group} has lost its directories. Put them back, or abandon the group "
-            "and restore its databases from backups: rayft restore BACKUPS --lost_group "
-            f"{copy.group}",
+            f"Group {copy.group} has lost its directories. Put its servers' data directories "
+            "back, or abandon the group and restore its databases from backups: rayft restore "
+            f"BACKUPS --lost_group {copy.group}",
             codes.DATABASE_UNAVAILABLE,
         )
     if version and (was is None or was.uuid != now.uuid):

@@ -250,7 +250,9 @@ class Assembly(Keeper):
                 f"{self.settings.directory}"
             )
         if recovered.has_lost_vote and not is_alone:
-            raise DirectoryRefused(f"{where}, and its vote is lost. {DAMAGED}")
+            raise DirectoryRefused(
+                f"{where}, and the record of this server's last Raft vote is lost. {DAMAGED}"
+            )
         outcome = "No write is lost"
         if recovered.has_lost_entries:
             outcome = "The lost entries will be replicated again from the other servers"

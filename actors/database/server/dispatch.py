@@ -156,7 +156,7 @@ class Dispatcher:
 
     def _require_graph(self) -> None:
         if not self._machine.has_graph:
-            raise NotLeader("This server has no graph.")
+            raise NotLeader("This server has no graph, so another server must run the request.")
 
     # ----------------------------------------------------------------- transactions
 

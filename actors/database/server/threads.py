@@ -582,7 +582,10 @@ class MachineThread:
             replica, memory = self.machine.replica, self.machine.executor.memory
             try:
                 if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
-                    raise Restart("its memory limit has no room for a snapshot beside its graph")
+                    raise Restart(
+                        "the server cannot hold both its graph and the received snapshot within "
+                        "its memory limit"
+                    )
                 meta, roots = self._snapshots.read(name, graphs=replica.loads_graphs)
                 membership = meta.decoded_membership()
                 replica.restore(meta, roots)

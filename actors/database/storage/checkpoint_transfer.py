@@ -185,7 +185,9 @@ class BlockReceiver:
         Raises ``CorruptionError`` if some blocks have not come.
         """
         if self._lacking:
-            raise CorruptionError("it ends too early")
+            raise CorruptionError(
+                "the received checkpoint ends too early: some blocks have not arrived"
+            )
         self._table.finish(self._file.add)
         files = {**self._base.files, **self._file.finish()}
         manifest, damage = (
@@ -194,6 +196,7 @@ class BlockReceiver:
         )
         if damage.keeper.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
             raise CorruptionError(
-                "the received checkpoint lacks a database of which this server may have a good copy"
+                "the received checkpoint lacks a database, and installing it could delete the "
+                "last good copy, which this server may have"
             )
         return manifest

@@ -392,7 +392,7 @@ def _check_fields(identity: ServerIdentity) -> None:
             raise ValueError(f"{name} is {value!r}")
     for name in ("removed", "witness"):
         if not isinstance(getattr(identity, name), bool):
-            raise ValueError(f"{name} is {getattr(identity, name)!r}")
+            raise ValueError(f"{name} is {getattr(identity, name)!r}, but must be true or false")
     if identity.cluster_id != "":
         _check_digits("cluster_id", identity.cluster_id, CLUSTER_DIGITS)
     if identity.format >= FORMAT_VERSION:

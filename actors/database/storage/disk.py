@@ -280,7 +280,9 @@ class FileDisk:
                 # punched.
                 is_current = lock_name(descriptor, path) and self.root.exists(path)
             if not is_current:
-                raise FileNotFoundError(errno.ENOENT, "it was removed just now", path)
+                raise FileNotFoundError(
+                    errno.ENOENT, "the file was removed while it was being opened", path
+                )
             return mapping
         except FileNotFoundError:
             raise

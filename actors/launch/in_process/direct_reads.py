@@ -182,4 +182,4 @@ class DirectReads:
 
 def _refuse_call(*_: object) -> NoReturn:
     """Stop a read before it opens a file or calls code, since a declined read runs twice."""
-    raise RayftError("A direct read must have no effect outside of the graph.")
+    raise RayftError("A read that bypasses the server loop cannot open files or call user code.")

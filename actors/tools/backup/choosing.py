@@ -259,7 +259,8 @@ def _add_groups(
                 error.group, "no log of that group is archived for the requested time"
             )
             raise BackupRefused(
-                f"{error}, and {reason}. --database restores one of another group"
+                f"{error}, and {reason}. To restore a database of another group, name it with "
+                "--database"
             ) from None
         with file.open("wb") as joined:
             joined.writelines(rows)
@@ -277,7 +278,7 @@ def _plan_without_log(location: Location, name: str, group: int) -> RestorePlan:
     with damage_refused(name):
         place = outline_of(location, name).log_of(group)
     if place is None:
-        raise BackupRefused("that group is newer than the last backup")
+        raise BackupRefused("that group was created after the last backup")
     return RestorePlan(name, place[1], made_at(name), (), place[0])
 
 

@@ -170,7 +170,7 @@ class ReplayedBackup(Replica):
             directory = directory.with_records(sorted(held, key=lambda one: one.number))
         elif directory.catalog.further:
             raise BackupRefused(
-                "the cluster had several groups at the requested time, and the backup is older "
-                "than those groups"
+                "the cluster had several groups at the requested time, but the backup was made "
+                "before those groups were created"
             )
         return write_databases(directory, graph_of, place, created, manifest=manifest)

@@ -332,7 +332,7 @@ def _targets(contents: BackupContents, choice: RestoreChoice) -> Mapping[Databas
     """Map each database that is chosen from a backup to the name under which it is restored."""
     if choice.only.lower() == SYSTEM_DATABASE:
         if not choice.users or choice.target or choice.branches:
-            raise BackupRefused("the database system has only users and roles. Use --users alone")
+            raise BackupRefused("the database 'system' has only users and roles. Use --users alone")
         return {}
     records = list(contents.directory)
     names = listed([record.name for record in records])

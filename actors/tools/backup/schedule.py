@@ -153,7 +153,7 @@ class BackupSchedule:
         for reason in (*backups.unreadable.values(), *logs.unreadable.values()):
             self._report(f"{reason}. It is not deleted, because its cluster is unknown")
         if newest not in backups.readable:
-            raise BackupRefused(f"{newest}, the backup that would replace them, cannot be read")
+            raise BackupRefused(f"the newest backup, {newest}, cannot be read")
         groups = {state.number for one in backups.readable.values() for state in one.groups[1:]}
         heads = {group: log_heads(with_log_of(self._location, group)).readable for group in groups}
         bases = {g: {head.backup for head in heads[g].values()} for g in groups if heads[g]}

@@ -156,7 +156,10 @@ def _send_part(run: RunStep, values: dict[str, Any]) -> None:
     while (result := run("RESTORE DATABASE PART", values)[0][0]) != "done":
         if time.monotonic() >= deadline:
             reason = ErrorText.parse(str(result)).cause.rstrip(".")
-            raise BackupRefused(f"the servers had no room for {WAIT_SECONDS_MAX:.0f} s: {reason}")
+            raise BackupRefused(
+                f"the servers still had no room for the backup after {WAIT_SECONDS_MAX:.0f} s: "
+                f"{reason}"
+            )
         time.sleep(PAUSE_SECONDS)
 
 

@@ -324,7 +324,10 @@ class BoltConnection:
         """Keep a forked child from ending its parent's transaction, or taking its rows."""
         if self.process != os.getpid():
             self.abort()
-            raise ConnectionLost("the connection belongs to the parent process", sent=False)
+            raise ConnectionLost(
+                "the connection belongs to the parent process, and cannot be used after a fork",
+                sent=False,
+            )
 
     def _send(self, data: bytes) -> None:
         if self.before_sending is not None:
@@ -387,7 +390,7 @@ class BoltConnection:
             # The token expired before we renewed it, so the local clock is behind.
             if self._renews and message.code == codes.TOKEN_EXPIRED:
                 self.abort()
-                raise ConnectionLost("its token has expired", sent=False)
+                raise ConnectionLost("the connection's login token has expired", sent=False)
             raise Refused(message)
         raise ConnectionLost(f"an unexpected {type(message).__name__} was received", sent=True)
 

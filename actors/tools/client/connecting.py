@@ -279,7 +279,7 @@ def _amount(argument: str, value: object) -> float:
         or not 0 < value <= _AMOUNT_MAX
     ):
         remedy = f"give a positive number of at most {_AMOUNT_MAX:,}"
-        raise _wrong(argument, f"{value!r} is not a number in range", remedy)
+        raise _wrong(argument, f"{value!r} is not a number in the allowed range", remedy)
     return float(value)
 
 

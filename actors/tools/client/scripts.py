@@ -81,7 +81,11 @@ def _steps(script: str) -> Iterator[tuple[str, ScriptStatement]]:
     for statement in split_script([script.removeprefix("\ufeff")]):
         word = _WORDS.get(" ".join(statement.text[:40].lower().split()), "")
         if statement.is_command and not word:
-            raise _refused(statement.line, f"{statement.text.split()[0]} is a command of the shell")
+            raise _refused(
+                statement.line,
+                f"{statement.text.split()[0]} is a command of the shell (rayft shell), not a "
+                "Cypher statement",
+            )
         if word and (word == "begin") == bool(begun):
             state = "a transaction is open already" if begun else "no transaction is open"
             raise _refused(statement.line, state)

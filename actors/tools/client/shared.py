@@ -166,7 +166,9 @@ class SharedPool(DirectoryPool):
         except ServedElsewhere:
             found = announcement(self.root)
             if found is None or not found.socket:
-                raise ConnectionRefusedError("it is opening or closing the directory") from None
+                raise ConnectionRefusedError(
+                    "the serving process is opening or closing the directory"
+                ) from None
             connected, self._announced = _connected(found), found
             return connected
         self._served = served
@@ -182,7 +184,9 @@ def _connected(announced: Announcement) -> socket.socket:
         if is_ours(connected):
             return connected
         connected.close()
-    raise _OutOfReach("its socket is gone, or belongs to another user, container or host")
+    raise _OutOfReach(
+        "the serving process's socket is gone, or belongs to another user, container or host"
+    )
 
 
 def _identity(root: Path) -> str:

@@ -299,7 +299,7 @@ def _group(text: str) -> tuple[str, list[Location]]:
         found = sorted(glob.glob(name)) if set(name) & set("*?[+\\") else [name]
         found = found or _matching(Path(name))
         if not found:
-            raise FileProblem(f"there are no files {name}")
+            raise FileProblem(f"there are no files that match {name}")
         paths += map(Path, found)
     return names, paths
 

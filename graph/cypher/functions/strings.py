@@ -135,7 +135,10 @@ def trim(value: Any, character: Any = None, side: Any = "BOTH") -> str:
     if character is None:
         return text.strip(_BLANKS)
     if len(expect_string("trim", character)) != 1:
-        raise argument_error("trim", "give one character, or use btrim, ltrim or rtrim for more.")
+        raise argument_error(
+            "trim",
+            "the string to trim off must be one character. For several, use btrim, ltrim or rtrim.",
+        )
     return {"LEADING": text.lstrip, "TRAILING": text.rstrip}.get(side, text.strip)(character)
 
 

@@ -294,7 +294,9 @@ def _plain_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
         tokens.add(",", ",", end, end + 1)
         tokens.add("(", "(", end, end + 1)
     elif ends == "}":
-        raise syntax_error(text, end, "Invalid input '}': write \\} for a brace in such a string")
+        raise syntax_error(
+            text, end, "Invalid input '}': write \\} for a literal brace in an interpolated string"
+        )
     else:
         raise _unreadable(text, opened[-1].start)
     return end + 1

@@ -630,5 +630,5 @@ def _check_unique(parser: Parser, keys: list[str], what: str = "index") -> None:
     if len(set(keys)) < len(keys):
         place = locate(parser.tokens.text, parser.starts[parser.at - 1])
         raise CypherSyntaxError(
-            f"A property key stands twice in the {what} {place}", code=_REPEATED
+            f"A property key is listed twice in the {what} {place}", code=_REPEATED
         )

@@ -55,7 +55,7 @@ class _CostReader:
         if not ((costs := self._read(ids)) >= 0).all():
             raise ValueError(
                 f"a relationship has no property `{self._key}` that is a non-negative number: "
-                "give a default."
+                "give a default weight."
             )
         return costs
 

@@ -93,7 +93,7 @@ def decompress(data: Any, config: dict[str, Any] | None) -> str:
     except zlib.error as error:
         raise ValueError(f"the data is not compressed with this algorithm ({error}).") from error
     if unpacker.unconsumed_tail:
-        raise ValueError(f"the text has more than {_UNPACKED_BYTES_MAX} bytes.")
+        raise ValueError(f"the decompressed text has more than {_UNPACKED_BYTES_MAX} bytes.")
     return _decoded(text, config)
 
 
@@ -122,7 +122,7 @@ _WINDOWS = {"GZIP": 31, "DEFLATE": 15, "NONE": None}
 def _window(config: dict[str, Any] | None) -> int | None:
     name = str((config or {}).get("compression", "GZIP")).upper()
     if name not in _WINDOWS:
-        raise ValueError(f"`{name}` is not known here: use GZIP, DEFLATE or NONE.")
+        raise ValueError(f"the compression `{name}` is not supported: use GZIP, DEFLATE or NONE.")
     return _WINDOWS[name]
 
 

@@ -49,7 +49,10 @@ def _from_values(values: List) -> dict[str, Any]:
 
 def _from_lists(keys: List, values: List) -> dict[str, Any] | None:
     if len(keys) != len(values):
-        raise ValueError(f"there are {len(keys)} keys and {len(values)} values.")
+        raise ValueError(
+            f"the two lists must have the same length, but there are {len(keys)} keys and "
+            f"{len(values)} values."
+        )
     return _from_pairs(zip(keys, values, strict=True))
 
 
@@ -326,7 +329,10 @@ def unflatten(map: Map, delimiter: str | None) -> Map:
         for key in path:
             inner = level.get(key, {})
             if not isinstance(inner, dict):
-                raise ValueError(f"`{whole}` is a path through a value that is not a map.")
+                raise ValueError(
+                    f"the key `{whole}` cannot be nested, because `{key}` already has a value "
+                    "that is not a map."
+                )
             if id(inner) not in owned:
                 inner = level[key] = dict(inner)
                 owned[id(inner)] = inner

@@ -26,7 +26,10 @@ def _found(
     """Yield (node, label, property key, stored value) for each match of the search."""
     given = json.loads(wanted) if isinstance(wanted, str) else wanted
     if not isinstance(given, dict):
-        raise ValueError("labels and properties are needed: {Person: ['name', 'nick']}.")
+        raise ValueError(
+            "the first argument must map labels to the properties to search, such as "
+            "{Person: ['name', 'nick']}."
+        )
     name = " ".join(operator.upper().split())
     name = "=" if name == "EXACT" else name
     if name not in _OPERATORS:

@@ -65,7 +65,8 @@ def _checked_name(root: GraphReads, arguments: Row) -> list[Row]:
     """Reject an empty name. Nothing is created, because a name is registered at its first use."""
     if not arguments[0]:
         raise CypherArgumentError(
-            "A name must have at least one character.", code="Neo.ClientError.Schema.TokenNameError"
+            "The name of a label, relationship type or property must have at least one character.",
+            code="Neo.ClientError.Schema.TokenNameError",
         )
     return []
 
@@ -255,7 +256,10 @@ def _chosen(config: Mapping[str, Any] | None, names: Collection[str], what: str)
 
 def _node_types(call: Call, arguments: Row) -> Iterable[Chunk]:
     if {"includeRels", "excludeRels"} & (arguments[0] or {}).keys():
-        raise CypherArgumentError("Nodes can be chosen by includeLabels and excludeLabels only.")
+        raise CypherArgumentError(
+            "The options includeRels and excludeRels are not supported for nodes. Use "
+            "includeLabels and excludeLabels."
+        )
     rows: list[Row] = []
     for group in survey(call.root, call.budget).nodes:
         if _chosen(arguments[0], group.labels, "Labels"):

@@ -83,7 +83,9 @@ def _owned(call: Call, name: str, definition: TriggerDefinition) -> TriggerDefin
     if name not in _triggers(call) and len(_triggers(call)) >= TRIGGERS_MAX:
         raise too_large(ErrorText(f"A database can have at most {TRIGGERS_MAX} triggers."))
     if not name or not name.isprintable() or _plain(definition.statement) != definition.statement:
-        raise CypherArgumentError("A trigger needs a printable name, and a statement in Unicode.")
+        raise CypherArgumentError(
+            "A trigger needs a printable name, and a statement that is valid Unicode."
+        )
     check_definition(definition, call.execution.context.prepare)
     return replace(definition, owner=_new_owner(call, definition))
 

@@ -62,7 +62,10 @@ def body_of(definition: TriggerDefinition) -> Body:
     for name, variable in variables.items():
         if not set(variable.kinds) <= set(fired_by):
             offered = [other for other in known if set(known[other].kinds) <= set(fired_by)]
-            raise _refused(f"The event of this trigger has no `{name}`, only {', '.join(offered)}")
+            raise _refused(
+                f"The event of this trigger provides no variable `{name}`, only "
+                f"{', '.join(offered)}"
+            )
     # the end nodes of deleted relationships may be deleted, too
     if (RELATIONSHIP, DELETE) in needs:
         needs.add((NODE, DELETE))

@@ -361,7 +361,9 @@ def _resolve(fields: Fields) -> None:
         hours = [fields["hour"]] if "hour" in fields else [early, early + 12]
         fitting = [hour for hour in hours if _part_of_day(hour, clock) == fields["part of day"]]
         if not fitting:
-            raise ValueError(f"The hour conflicts with '{fields['part of day']}'.")
+            raise ValueError(
+                f"The hour conflicts with the part of the day '{fields['part of day']}'."
+            )
         fields["hour"] = fitting[0]
 
 
@@ -470,7 +472,10 @@ def _strict_text(letter: str, count: int, fields: Fields) -> str | None:
         if not fields.get("zone"):
             return offset_text(_field(fields, "offset"))
         if letter == "v" or count == 4:
-            raise ValueError(f"Names of time zones by {letter * count} are not known here: use VV.")
+            raise ValueError(
+                f"The pattern {letter * count} for a time zone's name is not supported: use VV "
+                "for the zone's id."
+            )
     if letter in "eEc" and (letter == "E" or count > 2):
         return _name(_DAYS[week_of(_date(fields))[2] - 1], max(count, 3))
     if letter in "Qq" and count > 2:

@@ -161,7 +161,10 @@ class ServerChannel:
     def send(self, message: bytes) -> None:
         """Send a message of requests to the server. Raises an error if it cannot be sent."""
         if self._sender.waiting_bytes > UNREAD_BYTES_MAX:
-            raise ConnectionError(f"server {self._server.server_id} does not read its requests")
+            raise ConnectionError(
+                f"server {self._server.server_id} is overloaded or hangs: too many requests are "
+                "waiting to be sent to it"
+            )
         self._sender.send(message)
 
     def close(self) -> None:

@@ -65,7 +65,10 @@ async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
         (group,) = (one for one in catalog.further if one.uuid == change.uuid)
     except (*FAILURES, ValueError):
         # The group is already recorded, so the error must not say that nothing was done.
-        raise OutcomeUnknown("The group was recorded. SHOW GROUPS shows whether it runs.") from None
+        raise OutcomeUnknown(
+            "The group was recorded, but its start could not be confirmed. SHOW GROUPS shows "
+            "whether it runs."
+        ) from None
     await asyncio.gather(*(tell_host(caller, host, catalog) for host in group.servers))
     await publish(caller, [group.number], _START_SECONDS)
     with suppress(*FAILURES):  # if this transfer fails, the leader makes it later by itself
@@ -196,8 +199,9 @@ async def _check_unused(caller: Caller, host: int) -> None:
         if host in view.servers and host not in view.unheard:
             await read_status(caller)  # this refuses a user who may not list servers
             raise refused(
-                f"The host of server {host} also runs a server of group {number}, which would end "
-                f"with it. Remove or replace that server first, in the database `system@{number}`"
+                f"The host of server {host} also runs a server of group {number}, which would "
+                f"stop if server {host} left the cluster. Remove or replace that group's server "
+                f"first, in the database `system@{number}`"
             )
 
 

@@ -69,7 +69,10 @@ async def _authorized(context: CommandContext) -> Caller:
 async def _move(context: CommandContext, action: c.MoveDatabase) -> Table:
     cluster, name = await _authorized(context), context.string(action.name)
     if SEPARATOR in name or name.lower() == SYSTEM_DATABASE:
-        raise refused(f"'{name[:100]}' cannot move by itself. A branch moves with its database")
+        raise refused(
+            f"'{name[:100]}' cannot move by itself to another group. A branch moves with its "
+            "database, and the database 'system' never moves"
+        )
     records = await _records(cluster, [name]) if name else {}
     if not (records or action.if_exists):
         raise not_found(name)

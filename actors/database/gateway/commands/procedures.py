@@ -77,7 +77,9 @@ class _GatewayProcedure:
         if not required <= len(arguments) <= len(self.inputs) or not all(typed):
             wanted = ", ".join(f"{each} :: {kind.upper()}" for each, kind in self.inputs.items())
             raise GraphError(
-                f"{name} takes ({wanted}). Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR
+                f"Wrong number or types of arguments: the procedure {name} takes ({wanted}). "
+                "Nothing was done.",
+                code=codes.STATEMENT_ARGUMENT_ERROR,
             )
         return await self.run(context, *arguments)
 

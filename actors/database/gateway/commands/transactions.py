@@ -109,8 +109,9 @@ async def _join(
             _, found = await transaction_rows(context, ids, await default_language(context.caller))
         if not step.ids and len(rows) * len(found) > _JOINED_ROWS_MAX:
             raise GraphError(
-                f"{len(rows)} rows with {len(found)} transactions each are too many. Filter them "
-                "with WHERE before the next command.",
+                f"SHOW TRANSACTIONS would combine each of {len(rows)} rows with {len(found)} "
+                "transactions, and the resulting rows are too many. Filter the rows with WHERE "
+                "before the next command.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
         place = columns.index("transactionId")

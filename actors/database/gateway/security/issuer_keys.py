@@ -116,20 +116,23 @@ def _keys_of(settings: OidcSettings, deadline: float) -> list[Key]:
         described = _document(settings.discovery_url, deadline)
         if described.get("issuer") != settings.issuer:
             found = str(described.get("issuer"))[:200]
-            raise ValueError(f"discovery names the issuer {found!r}, not {settings.issuer!r}")
+            raise ValueError(
+                f"the OIDC discovery document names the issuer {found!r}, not {settings.issuer!r}"
+            )
         url = str(described.get("jwks_uri"))
         # An https issuer must give an https URL. Otherwise a remote issuer could make this server
         # send requests to localhost.
         is_plain = urlsplit(url).scheme != "https"
         if url_problem(url) or (is_plain and settings.discovery_url.startswith("https:")):
             raise ValueError(
-                f"discovery gives {url[:200]!r} for the keys, which is not an https URL"
+                f"the OIDC discovery document has the jwks_uri {url[:200]!r}, which is not an "
+                "https URL"
             )
     listed = _document(url, deadline).get("keys")
     found_keys = listed if isinstance(listed, list) else []
     keys = [key for key in found_keys if isinstance(key, dict) and key.get("use", "sig") == "sig"]
     if not 1 <= len(keys) <= KEYS_MAX:
-        raise ValueError(f"{url} has {len(keys)} keys for signatures, not 1 to {KEYS_MAX}")
+        raise ValueError(f"{url} has {len(keys)} signing keys, but must have 1 to {KEYS_MAX}")
     return list(keys)
 
 

@@ -117,10 +117,12 @@ class Erasure:
     def _erase(self, wanted: _ErasureRequest, holders: list[_Holder]) -> Job[None]:
         deadline = self._clock() + PATIENCE_SECONDS
         if not self._thread.takes_snapshots:
-            raise GraphError("it keeps its whole log, since log_size_snapshot_threshold is -1")
+            raise GraphError(
+                "the server keeps its whole log, since log_size_snapshot_threshold is -1"
+            )
         while self._replica.applied_index < wanted.request.after:
             if self._clock() > deadline:
-                raise GraphError("it is behind the leader")
+                raise GraphError("the server is behind the leader")
             yield
         segments = set(_names(self._disk, _LOG)) - {SPARE}
         yield from self._space.checkpoint()
@@ -198,7 +200,7 @@ class Erasure:
                     return
                 yield
             if self._clock() > deadline:
-                raise GraphError("another server or an archive still needs its old files")
+                raise GraphError("another server or an archive still needs this server's old files")
             if snapshots.lent() in (None, self._thread.snapshot_index):
                 yield from self._space.checkpoint()
 

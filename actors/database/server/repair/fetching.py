@@ -103,7 +103,7 @@ class Fetching:
             wanted = CheckpointWanted(next(self._questions), databases, at_least)
             offered = yield from self._ask(peer, wanted, CheckpointOffered)
             if not offered.databases:
-                raise GraphError(f"server {peer} has no good copy")
+                raise GraphError(f"server {peer} has no good copy of the databases to repair")
             if offered.top:
                 return offered
             while self._clock() - now < REPEAT_SECONDS / 4:

@@ -100,9 +100,9 @@ class Space:
         while thread.saved_count == count:
             if not thread.saving:
                 if not self._snapshots.has_room():
-                    raise GraphError("its disk has no room for a checkpoint")
+                    raise GraphError("the server's disk has no room for a checkpoint")
                 if self._clock() > deadline:
-                    raise GraphError("it cannot take a checkpoint now")
+                    raise GraphError("the server cannot take a checkpoint now")
                 thread.save_again()
             yield
 

@@ -43,8 +43,8 @@ class TriggerUsers:
         user = users.acting_for(identity, self._executor.databases.users_cluster_id)
         if user is None or user.suspended:
             raise GraphError(
-                f"It runs with the rights of '{users.name_of(identity)}', who is suspended or "
-                f"does not exist in this cluster. {_TO_ADOPT}",
+                f"The trigger runs with the rights of '{users.name_of(identity)}', who is "
+                f"suspended or does not exist in this cluster. {_TO_ADOPT}",
                 code=codes.FORBIDDEN,
             )
         return Begin(impersonated=user.name)

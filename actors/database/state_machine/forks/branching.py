@@ -188,8 +188,8 @@ class Branching:
             raise no_room(self._writer.room.disk_refusal)
         if source := parent.head.changes.following:
             raise refused(
-                f"The database '{parent.name}' follows the one at {source}, which allocates its "
-                "entity ids. Create the branch there"
+                f"The database '{parent.name}' is a standby that follows the one at {source}, and "
+                "a standby cannot have branches. Create the branch there"
             )
 
     # ----------------------------------------------------------------- merging

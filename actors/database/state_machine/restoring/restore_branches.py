@@ -60,7 +60,10 @@ def _replaced(
 ) -> tuple[int, ...]:
     """The numbers of a database's branches, all of which must have one of these names."""
     if parent.is_branch:
-        raise refused(f"'{parent.name}' is a branch, and so cannot be restored")
+        raise refused(
+            f"'{parent.name}' is a branch, and a backup cannot be restored into a branch. Name a "
+            "database"
+        )
     present = directory.branches_of(parent)
     if others := [branch.name for branch in present if branch.name not in names]:
         raise refused(

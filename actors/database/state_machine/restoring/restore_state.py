@@ -50,7 +50,8 @@ class StateSteps:
     def _check_first_group(self) -> None:
         if self._replica.databases.directory.group:
             raise refused(
-                "Users and a standby's reports belong to the first group. Use the database system"
+                "Only the first group of servers can restore users or record a standby's status. "
+                "Run this statement in the database 'system'"
             )
 
     def access(self, context: RequestContext, asked: AccessRequest) -> None:
@@ -123,7 +124,9 @@ class StateSteps:
                 # identifies itself by sending back the time of the take-over.
                 follows_anew = report.time_ms == last.time_ms
             if not follows_anew:  # ``rayft follow`` has not noticed the take-over
-                raise refused("This cluster has taken over, and is no longer a standby")
+                raise refused(
+                    "This cluster has taken over from its source, and is no longer a standby"
+                )
         report = structs.replace(report, time_ms=int(executor.runtime.time_of_day() * 1000))
         payload = log_commands.encode(StandbyReported(report, transaction_id(context)))
         self._writer.propose(payload, [done(context)])

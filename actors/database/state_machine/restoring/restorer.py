@@ -174,7 +174,10 @@ class Restorer:
             )
         upload.used_at = self._clock()
         if upload.loading:
-            raise _refused("This restore is being completed", codes.REQUEST_INVALID)
+            raise _refused(
+                "This restore is being completed, and accepts no further statements",
+                codes.REQUEST_INVALID,
+            )
         match statement:
             case PartOfRestore() if upload.blocks is None:
                 self._part(context, upload, statement)
@@ -254,7 +257,10 @@ class Restorer:
                 codes.STATEMENT_ARGUMENT_ERROR,
             )
         if upload.splitter.rest or not upload.proposed:
-            raise _refused("The last block is not complete", codes.STATEMENT_ARGUMENT_ERROR)
+            raise _refused(
+                "The last block of the uploaded backup is not complete",
+                codes.STATEMENT_ARGUMENT_ERROR,
+            )
         if len(upload.tops) != 2 * len(upload.asked.branches):
             raise _refused(
                 "$tops must have two block names for each branch", codes.STATEMENT_ARGUMENT_ERROR
@@ -409,7 +415,8 @@ def _check_target(database: ServerDatabase, asked: BeginRestore) -> None:
     root = database.head
     if asked.follows and not root.changes.following:
         raise _refused(
-            f"The database '{database.name}' has taken over, and is no longer a standby",
+            f"The database '{database.name}' has taken over from its source, and is no longer a "
+            "standby",
             codes.REQUEST_INVALID,
         )
     schema = len(root.indexes()) + len(root.constraints())

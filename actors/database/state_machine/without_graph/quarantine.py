@@ -198,4 +198,7 @@ class QuarantinedMachine(LogOnlyMachine):
         case = replace(self._case, image=image, closed=not image)
         _write(self._disk, [*cases[:-1], case])
         seconds = round(self._clock() - self._begun, 3)
-        raise Restart(f"it has taken the state of another server, after {seconds} s")
+        raise Restart(
+            "the quarantined server has replaced its data with another server's, which took "
+            f"{seconds} s"
+        )

@@ -279,7 +279,9 @@ class StandbyCluster:
         """Refuse to copy into a cluster whose clients have been allowed to write meanwhile."""
         for known in {name, DEFAULT_DATABASE} & self._begun.keys():
             if not self._standbys[known].followed():
-                raise NotFollowing("it has taken over")
+                raise NotFollowing(
+                    "this cluster has taken over from its source, and is no longer a standby"
+                )
 
     # ----------------------------------------------------------------- the directory
 

@@ -132,7 +132,9 @@ class Standby:
         """
         following = self.followed()
         if self._claimed and not following:  # the standby's clients may have written since
-            raise NotFollowing("it has taken over")
+            raise NotFollowing(
+                "the database has taken over from its source, and is no longer a standby"
+            )
         if not following or (replace and following != self._address):
             values = {"source": self._address, "replace": replace}
             self._run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
@@ -205,7 +207,7 @@ class Standby:
         """Stop following the source so that clients can write, and return the source's address."""
         following = self.followed()
         if not following:
-            raise NotFollowing("it does not follow another database")
+            raise NotFollowing("the database is not a standby: it does not follow another database")
         self._run(self._target, "CALL rayft.follow.end()")
         return following
 
@@ -225,7 +227,9 @@ class Standby:
         except Neo4jError as error:
             if error.code != DISABLED:
                 raise
-            raise CopyOutdated("it has no recorded position in the source's change log") from None
+            raise CopyOutdated(
+                "the standby has no recorded position in the source's change log"
+            ) from None
         records = self._read_changes(partial(_records, since=since))
         if records:
             self._apply(since, records)
@@ -238,7 +242,9 @@ class Standby:
         This replaces ``step`` for a stopped source database, which serves only backups.
         """
         if self._digest(self._source) != self._digest(self._target):
-            raise CopyOutdated("it was stopped at the source before all changes had come")
+            raise CopyOutdated(
+                "the source database was stopped before the standby had received all its changes"
+            )
         return StandbyProgress(0, 0.0, self.applied)
 
     def _digest(self, driver: neo4j.Driver) -> str:
@@ -260,7 +266,8 @@ class Standby:
             if error.code not in (INVALID, DISABLED):
                 raise
             raise CopyOutdated(
-                "it was reset or replaced at the source, or the next changes are no longer kept"
+                "the database was reset or replaced at the source, or the changes that the "
+                "standby needs are no longer kept"
             ) from None
 
     def _apply(self, since: str, records: list[bytes]) -> None:

@@ -63,7 +63,10 @@ def check_source(
     ``last`` is the standby's last report, which names its previous source.
     """
     if wanted.source_cluster_id == cluster_id(target):
-        raise NotFollowing(f"the servers at {wanted.source} belong to the same cluster")
+        raise NotFollowing(
+            f"the servers at {wanted.source} belong to the same cluster as the standby. Name "
+            "another cluster as the source"
+        )
     is_known = last is not None and last.source_cluster_id == wanted.source_cluster_id
     if last is not None and last.taken_over_at is not None:
         danger, case = _danger_after_take_over(source, target, last, is_known), f"{last.time_ms}"

@@ -94,7 +94,7 @@ def missing_schema(
         """Return whether the statement has changed the schema. Raises ``GraphError``."""
         prepared = engine.prepare(statement)
         if prepared.kind != "schema" or prepared.schema_command.action not in _CREATING_ACTIONS:
-            raise GraphError("It creates neither an index nor a constraint.")
+            raise GraphError("The statement creates neither an index nor a constraint.")
         ids, rng = IdAllocator(0, 0), Random(0)  # noqa: S311
         transaction = Transaction(engine, root, ids, now=0, random=rng, limits=limits)
         return bool(transaction.run(prepared).statistics)

@@ -85,7 +85,10 @@ def _list(parse: Parser, text: str) -> list[Any]:
 def _map(parse: Parser, text: str) -> dict[str, Any]:
     pairs = [one.partition("=") for one in _split(text, "{}", ", ", is_flat=parse is str)]
     if not all(sign for _, sign, _ in pairs):
-        raise ValueError(f"{text!r} has text with a comma, which only Parquet can keep")
+        raise ValueError(
+            f"{text!r} has text with a comma, which is ambiguous in Kuzu's CSV files; export the "
+            "database as Parquet"
+        )
     return {key: _member(parse, value) for key, _, value in pairs}
 
 

@@ -267,7 +267,7 @@ class TableProfile:
         is_numbered = header == [str(number) for number in range(len(header))]
         is_number = re.fullmatch(r"-?[\d.,]+", header[0]) is not None
         if self.table.is_typed_in and is_number and not is_numbered:
-            raise self._no_header(f"it begins with {header[0]}")
+            raise self._no_header(f"its first row begins with the number {header[0]}")
 
     def _refuse_data_as_header(self, block: TableBlock) -> None:
         """Refuse a table whose header looks like data: its cells recur below, or are values."""
@@ -286,7 +286,9 @@ class TableProfile:
             cells = [cell for place in places for cell in block.columns[place][:_SAMPLE_ROWS]]
             is_alike = all(form.fullmatch(str(cell).strip()) for cell in filter(None, cells))
             if len(places) == 1 and is_alike and not _NUMBER_NAME.fullmatch(header[places[0]]):
-                raise self._no_header(f"its first row has {header[places[0]]}")
+                raise self._no_header(
+                    f"its first row has {header[places[0]]}, which looks like the values below it"
+                )
         signs = list(_signs_of_data(header, block))
         gaps = [name for name in header[1:] if name in self.unnamed]
         has_gap = any(any(block.columns[header.index(name)]) for name in gaps)

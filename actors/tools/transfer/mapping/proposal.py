@@ -431,8 +431,8 @@ class _Proposer:
         known = self._graph.properties.get(label)
         if known and not key:
             raise FileProblem(
-                f"the nodes :{label} have no key. Write {label}.PROPERTY, with one of "
-                f"{', '.join(known)}"
+                f"the nodes :{label} have no key by which rows can refer to them. Write "
+                f"{label}.PROPERTY, with one of {', '.join(known)}"
             )
         has_nodes = known is not None or any(label in draft.labels for draft in self._drafts)
         create = self._options.create_nodes or not has_nodes

@@ -120,7 +120,7 @@ def refresh_tables(
             difference = compare()
             writer = DifferenceWriter(database, difference)
             if any(_problems(difference, options)) or not writer.write_nodes():
-                raise ImportStopped("the graph or the input has changed meanwhile")
+                raise ImportStopped("the graph or the input has changed during the refresh")
         writer.write_relationships()
     with _writing("only deletions are left"):
         writer.remove()

@@ -135,7 +135,7 @@ class _EncryptedRedirects(urllib.request.HTTPRedirectHandler):
     def redirect_request(self, req: Any, *rest: Any, **named: Any) -> Any:
         following = super().redirect_request(req, *rest, **named)
         if following and following.type not in (req.type, "https"):
-            raise OSError("it redirects to an address without encryption")
+            raise OSError("the host redirects to an address without encryption")
         return following
 
 

@@ -111,7 +111,8 @@ def current_metadata(folder: Path) -> tuple[Path, list[str]]:
     # A table that was dropped and created again has two metadata files of version 0.
     if len(newest) > 1 or list(versions.values()).count(0) > 1:
         raise FileProblem(
-            f"only its catalog knows the state of the Iceberg table {folder}: {remedy}"
+            f"the Iceberg table {folder} has conflicting metadata files, and only its catalog "
+            f"knows which is current: {remedy}"
         )
     # A table without a catalog commits by renaming a file to v<N>.metadata.json. A file with any
     # other name may belong to a failed commit.

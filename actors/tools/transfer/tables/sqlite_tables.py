@@ -74,7 +74,7 @@ class _SqliteTable(Table):
             return data.decode(self._encoding or "cp1252")
         except (UnicodeError, LookupError) as error:
             raise FileProblem(
-                f"{self.origin}: {error}. Name the right one with --encoding"
+                f"{self.origin}: {error}. Name the right text encoding with --encoding"
             ) from None
 
     def blocks(self) -> Iterator[TableBlock]:

@@ -42,8 +42,9 @@ def read_use(parser: Parser) -> None:
         parser.after_use = True
     elif name.lower() not in _DEFAULT_NAMES:
         raise CypherSyntaxError(
-            f"The database '{name}' cannot be reached from here. USE must begin a query that a "
-            f"client sends {locate(parser.tokens.text, parser.starts[at])}",
+            f"The database '{name}' cannot be reached from here. USE can select another database "
+            "only at the start of a query that a client sends "
+            f"{locate(parser.tokens.text, parser.starts[at])}",
             detail="DatabaseNotFound",
             code="Neo.ClientError.Database.DatabaseNotFound",
         )

@@ -483,8 +483,9 @@ class PatternSolver:
         """Compute the subqueries of a step predicate, such as ``COUNT { }``, once per row."""
         if has_pattern(edge.weight) or named_in_patterns(edge.test) & {*p.STEP_COLUMNS}:
             raise CypherSemanticError(
-                "A pattern or subquery about the steps of a path cannot appear inside the path: "
-                "write a condition after it, such as WHERE all(x IN relationships(p) WHERE ...)"
+                "A pattern or subquery that refers to the steps of a path cannot appear inside "
+                "the path: write the condition after the path, such as WHERE all(x IN "
+                "relationships(p) WHERE ...)"
             )
         self.plan, edge.test = self.context.lift(self.plan, edge.test, self.scope)
 

@@ -42,7 +42,7 @@ def formatted(text: str, values: Sequence[Any]) -> str:
             used += 1
             last = used
         if not 0 < last <= len(values):
-            raise ValueError(f"Format specifier '{place[0]}'")
+            raise ValueError(f"Format specifier '{place[0]}' has no matching value in the list")
         width = int(place["width"] or 0)
         check_chars(width + int(place["precision"] or 0))
         parts.append(_filled(place, values[last - 1], width))
@@ -71,7 +71,10 @@ def _filled(place: re.Match[str], value: Any, width: int) -> str:
             width,
         )
     else:
-        raise ValueError(f"{kind} != {type(value).__name__}")
+        raise ValueError(
+            f"the format specifier %{kind} cannot format this value ({kind} != "
+            f"{type(value).__name__})"
+        )
     found = found.upper() if kind.isupper() else found
     return found.ljust(width) if "-" in flags else found.rjust(width)
 

@@ -353,7 +353,7 @@ def test_no_branch_sees_what_another_one_did() -> None:
         ("CYPHER 25 MATCH (n)-[r]->() SET n = r", "expected Map but was Relationship"),
         ("CYPHER 25 MATCH (n)-[r]->() SET r += n", "expected Map but was Node"),
         ('RETURN s"a {1"', "not closed"),
-        ('RETURN s"a } b"', "for a brace"),
+        ('RETURN s"a } b"', "for a literal brace"),
         ('RETURN s"{}"', "expected an expression"),
         ("RETURN toString([1])", "but was List"),
         ("WHEN true THEN RETURN 1 AS x ELSE RETURN 2 AS y", "same return column names"),

@@ -73,7 +73,7 @@ REFUSED = [
     ("date('2024 53 1', 'YYYY ww e')", "conflicts with"),
     ("date('2024 10 9', 'YYYY ww e')", "no day 9"),
     ("date('1986 Q1 18 11', 'yyyy QQQ d M')", "conflicts with the value 1 of the pattern letter Q"),
-    ("localtime('15:00 in the morning', 'H:mm B')", "conflicts with 'in the morning'"),
+    ("localtime('15:00 in the morning', 'H:mm B')", "part of the day 'in the morning'"),
     ("format(date('2024-05-17'), 'pd')", "longer than its padding"),
     ("time('10:30', 'hh:mm')", "also needs the AM/PM field `a`"),
     ("duration('12', 'dH')", "cannot be parsed to a DURATION"),
