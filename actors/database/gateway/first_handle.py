@@ -42,7 +42,7 @@ _OPEN_MAX = limits.TRANSACTIONS_MAX + limits.CURSORS_MAX
 
 
 class FirstHandleEndpoint:
-    """Answers the first release's handle. ``new_number`` numbers its sessions."""
+    """Serves the first release's Python handle. ``new_number`` allocates session ids."""
 
     def __init__(self, router: Router, new_number: Callable[[], int]) -> None:
         self._router = router

@@ -1,4 +1,4 @@
-"""The side of a gateway that faces clients: it gives each connection its protocol and its session.
+"""The client-facing side of a gateway: creates each connection's protocol and session.
 
 The frontend knows servers only through a ``Router``, and nothing of Ray. So a gateway actor and a
 database in a user's process serve their clients with the same code.
@@ -33,7 +33,7 @@ __all__ = ["Frontend"]
 
 
 class Frontend:
-    """The clients of one gateway. It belongs to one event loop."""
+    """Manages the client connections of one gateway. It belongs to one event loop."""
 
     def __init__(self, router: Router, bolt: BoltSettings) -> None:
         self._router = router
@@ -121,7 +121,7 @@ class Frontend:
     def _new_session(
         self, visitor: Visitor, authenticator: HandleAuthenticator, *, has_socket: bool = True
     ) -> BoltProtocol:
-        """Make a Bolt session. With ``has_socket``, its end also releases the visitor's slot."""
+        """Create a Bolt session. With ``has_socket``, closing it also frees the admission slot."""
 
         def closed(session: BoltProtocol) -> None:
             self.sessions.discard(session)

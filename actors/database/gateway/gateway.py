@@ -124,7 +124,7 @@ class Gateway:
         self._passed_over: dict[tuple[int, int], Introduction] = {}
         self.notice: str | None = None  # see ``GatewayActor.notice``
 
-    # ----------------------------------------------------------------- life
+    # --- lifecycle
 
     async def start(
         self, host: str, port: int, advertised: str, process: int = 0, first: bool = True
@@ -267,7 +267,10 @@ class Gateway:
         self._router.in_group(group).view.on_unheard(term, members)
 
     def entry(self, ray_host: str) -> Entry:
-        """The address and secret for handles in the Ray cluster. ``ray_host`` is this node's."""
+        """The address and secret with which Python handles in the Ray cluster connect.
+
+        ``ray_host`` is the IP address of this Ray node.
+        """
         assert self._handles is not None
         address, secret, certificate = self._router.access
         host, _ = parse_address(address)
@@ -290,7 +293,7 @@ class Gateway:
         return self._view.leader, self._view.term
 
     def clients(self) -> dict[int, str]:
-        """Addresses of Bolt clients by the numbers of their connections."""
+        """The addresses of the Bolt clients, keyed by connection number."""
         return addresses_of(self._router.clients)
 
     def metadata(self) -> dict[int, bytes]:
@@ -311,14 +314,17 @@ class Gateway:
         return len(self._router.clients), {kind: list(kinds[kind]) for kind in kinds}
 
     async def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
-        """Send terminated statements to no further server (``cluster/termination.py``)."""
+        """Stop retrying the named transactions, and return the server that runs each.
+
+        See ``cluster/termination.py``.
+        """
         return stop_retries(self._router, names, user)
 
     async def close_connections(self, numbers: list[int]) -> None:
-        """End the connections of some clients at once."""
+        """Abort the client connections with the given numbers."""
         close_clients(self._router.clients, numbers)
 
-    # ----------------------------------------------------------------- inside
+    # --- internals
 
     def _meet(self, newcomer: Introduction) -> bool:
         if newcomer.format < formats.OLDEST_PEER or not self._router.meet(newcomer):
@@ -329,8 +335,8 @@ class Gateway:
             stream, deliver = next(self._streams), partial(self.deliver, group=newcomer.group)
             channel = ServerChannel(self.key, newcomer, stream, deliver, local, self._dials)
             self._channels[newcomer.group, newcomer.server_id] = newcomer, channel
-            # Only a socket channel detects a local server by itself; without one, the address
-            # decides.
+            # A socket channel reports a local server when it connects. With Ray calls as the
+            # transport, a loopback address is the only sign that the server is local.
             if not self._dials and _is_on_loopback(newcomer):
                 local()
             if newcomer.server_id == self._home and newcomer.pulse:

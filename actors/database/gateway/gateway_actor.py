@@ -1,9 +1,9 @@
-"""The mailbox of a Bolt gateway: Ray's threads put what arrives into its event loop, and return.
+"""The Ray actor that hosts a Bolt gateway. Ray's threads pass each call to its event loop.
 
-(An asyncio actor, whose loop Ray owns, costs about twice as much for each call.) Servers call
-``deliver`` with replies and ``announce`` with news of the leadership, both one-way.
+An asyncio actor, whose loop Ray owns, would cost about twice as much per call. Servers call
+``deliver`` with replies and ``announce`` with leadership changes; both calls are one-way.
 
-The gateway itself is imported where it runs: the command that starts it only needs this class.
+``Gateway`` is imported only in the actor's process, because the launcher needs just this class.
 """
 
 from __future__ import annotations
@@ -114,13 +114,13 @@ class GatewayActor:
 
     @ray.method(concurrency_group="control")
     def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
-        """Send terminated statements to no further server, and say which server has each."""
+        """Stop retrying the named transactions, and return the server that runs each."""
         found: dict[str, int] = self._wait(self._gateway.stop_retries(names, user))
         return found
 
     @ray.method(concurrency_group="control")
     def close_connections(self, numbers: list[int]) -> bool:
-        """End the connections of some clients. True tells the caller that the call has arrived."""
+        """Abort the given client connections. Always returns True, as an acknowledgement."""
         self._wait(self._gateway.close_connections(numbers))
         return True
 

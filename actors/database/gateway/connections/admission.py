@@ -6,8 +6,8 @@ with the most strangers is closed. A real client logs in within milliseconds and
 flood only displaces its own connections.
 
 A *client* has logged in, and is never closed to make room. When the limit on clients is reached, in
-all or for one address, the login is refused with a reason. The limit is checked before the
-credentials are, and the client is counted afterwards.
+all or for one address, the login is refused with a reason. The limit is checked before
+authentication, and the client is counted after it.
 
 IPv6 addresses are counted by their first 64 bits, since one host can use all of such a network.
 
@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING
 
 from rayft.actors.base import limits
 
-if TYPE_CHECKING:  # the command's flags import this module, and asyncio takes long to load
+if TYPE_CHECKING:  # the command line imports this module, and asyncio is slow to import
     from asyncio import WriteTransport
 
 __all__ = [
@@ -129,7 +129,7 @@ class Admission:
         return is_many or 2 * self._clients_of[address] >= self._clients_per_address_max
 
     def mark_logged_in(self, visitor: Visitor) -> None:
-        """Move a connection that has logged in from the strangers to the clients."""
+        """Move a connection from the unauthenticated set to the set of logged-in clients."""
         if self._forget_stranger(visitor):
             visitor.authenticated = True
             self._clients.add(visitor)

@@ -1,4 +1,4 @@
-"""Runs a ``Session`` on an asyncio transport: feeds it events, and does what it asks for.
+"""Runs a ``Session`` on an asyncio transport: feeds it events, and performs its effects.
 
 The transport is a socket, a WebSocket, or the Query API's client in the same process. A request to
 a server is sent in the event loop iteration after the client's bytes arrive (``cohort.py``), and
@@ -55,10 +55,10 @@ class Services:
 
 
 class BoltProtocol(asyncio.Protocol):
-    """One client's connection, which servers know by ``number``.
+    """The asyncio protocol of one Bolt connection. ``number`` identifies it to the servers.
 
-    ``closed`` is called when the transport is gone. ``visitor`` is the connection's place among
-    those that the gateway has admitted (``admission.py``), if they are limited.
+    ``closed`` is called when the transport is gone. ``visitor`` is the connection's slot in
+    admission control (``admission.py``), or None if connections are not limited.
     """
 
     def __init__(
@@ -131,7 +131,7 @@ class BoltProtocol(asyncio.Protocol):
         self.session.writable = True
         self._router.loop.call_soon(self._check_drained, self._step)
 
-    # ----------------------------------------------------------------- what the session asks for
+    # --- the session's effects
 
     def _advance(self) -> bool:
         """Run the session's next phase (``cohort.py``), and return whether another follows."""
@@ -229,7 +229,7 @@ class BoltProtocol(asyncio.Protocol):
             self._perform(SessionEffects(output=[session.connection.keep_alive()]))
 
     def overdue(self, now: float, idle_seconds_max: float) -> str:
-        """Why the connection should be ended now; empty if it should not."""
+        """Return the reason for closing a timed-out connection, or "" if it may stay open."""
         if self._transport is None:
             return ""
         if self._transport.is_closing():

@@ -1,9 +1,8 @@
-"""The certificate that a gateway shows its clients, and the files that it comes from.
+"""Loads a gateway's TLS certificate, and reloads it when its files change.
 
-``CertificateFiles`` makes a context for TLS of a certificate and its key. When the files change a
-new context is made; connections that are open keep theirs. A pair that cannot be used (written
-half, expired, a key of another certificate) changes nothing: the old one stays, and the log says
-so.
+``CertificateFiles`` builds a TLS context from a certificate and its key. After a reload, open
+connections keep their old context. If the new files are unusable (partly written, expired, or with
+a mismatched key), the old certificate stays in use, and an error is logged.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ __all__ = ["CertificateFiles"]
 
 # The operator is warned this long before a certificate expires.
 EXPIRY_NOTICE = timedelta(days=14)
-# A larger file is neither a certificate nor a key.
+# The size limit for certificate and key files.
 FILE_BYTES_MAX = 1 * 2**20
 
 

@@ -15,7 +15,7 @@ __all__ = ["Cohort"]
 
 
 class Cohort:
-    """The connections that are served next. It belongs to one event loop."""
+    """The batch of connections to serve next. It belongs to one event loop."""
 
     def __init__(self) -> None:
         self._members: list[Callable[[], bool]] = []

@@ -50,7 +50,11 @@ def meeting_place(secret: str) -> str:
 
 
 async def ask_first(place: str, question: bytes) -> bytes:
-    """Return the first process's answer; it is empty if that process is gone, or silent."""
+    """Send a request to the gateway's first process, and return its answer.
+
+    ``place`` comes from ``meeting_place``. The answer is empty if that process is gone or times
+    out.
+    """
     with suppress(OSError):  # includes TimeoutError
         async with asyncio.timeout(QUESTION_SECONDS_MAX):
             reader, writer = await asyncio.open_unix_connection(place + _QUESTIONS)
@@ -63,7 +67,7 @@ async def ask_first(place: str, question: bytes) -> bytes:
 
 
 async def answer_siblings(place: str, answer: Callable[[bytes], Awaitable[bytes]]) -> None:
-    """Answer each ``ask_first``, until this task is cancelled."""
+    """Serve the requests that sibling processes send with ``ask_first``, until cancelled."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError), closing(writer):
@@ -102,7 +106,10 @@ class Dealer:
         self._loop.add_reader(self._listening, self._accept)
 
     async def deal(self, accepted: socket.socket, visitor: Visitor) -> bool:
-        """Pass a connection to a sibling and close it here, or else return False."""
+        """Try to pass a connection to the least loaded sibling process; return True if passed.
+
+        On success, this process closes its own copy of the socket.
+        """
         heard = [pair for pair in self._siblings.items() if pair[0] not in self._silent]
         if not heard:
             return False
@@ -133,7 +140,7 @@ class Dealer:
         return True
 
     def close(self) -> None:
-        """Take no further siblings. The present ones stay, since their clients may still finish."""
+        """Stop accepting sibling processes. Existing links stay open, so clients can finish."""
         if self._listening.fileno() >= 0:
             self._loop.remove_reader(self._listening)
             self._listening.close()
@@ -204,7 +211,7 @@ class Sibling:
         self._loop.add_reader(link, self._receive, link)
 
     def close(self) -> None:
-        """Take no further connections. The open ones stay."""
+        """Stop receiving connections from the first process. Open connections are unaffected."""
         link, self._link = self._link, None
         self._ended.clear()
         if link is not None:

@@ -36,7 +36,8 @@ TLS_CLOSE_SECONDS = 5.0
 TLS_RECORD = 0x16  # a handshake (RFC 8446 section 5.1)
 BOLT_MAGIC = 0x60
 
-# Makes the protocol of a new connection from its visitor, first bytes, and whether it uses TLS.
+# Creates the protocol for a new connection. The arguments are its admission record, its first
+# bytes, and whether it uses TLS.
 Greeter = Callable[[Visitor, bytes, bool], asyncio.Protocol]
 
 
@@ -58,8 +59,8 @@ class Listener:
     async def open(self, host: str, port: int, *, shared: bool = False, first: bool = True) -> int:
         """Listen, and return the port, which the system chooses if it is 0. Raises ``OSError``.
 
-        With ``shared``, other processes of the same user may listen on the port too. ``first``:
-        this is the first of them, so a port that is in use belongs to another program.
+        With ``shared``, other processes of the same user may listen on the port too. ``first``
+        means that none of them listens yet, so a port that is in use belongs to another program.
         """
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
@@ -80,7 +81,7 @@ class Listener:
         return int(self.sockets[0].getsockname()[1])
 
     def deal_at(self, place: str) -> None:
-        """Pass connections on to the gateway's further processes (``dealing.py``)."""
+        """Start distributing connections to the gateway's other processes (``dealing.py``)."""
         try:
             self.dealer = Dealer(place, self.admission)
         except OSError as error:
@@ -105,7 +106,7 @@ class Listener:
             one.close()
 
     def sweep(self) -> None:
-        """Close connections that have not logged in in time, reload certificates, and log.
+        """Enforce the login timeout, reload changed certificates, and log closed connections.
 
         Call this about once a second.
         """
@@ -151,7 +152,7 @@ class Listener:
 
 
 class _Arrival:
-    """A new connection until its first byte shows whether it uses TLS."""
+    """Holds a newly accepted socket until its first byte shows whether it uses TLS."""
 
     def __init__(
         self,

@@ -2,7 +2,7 @@
 
 Requests are counted as they are answered. A server's metrics are fetched on each scrape. A server
 that does not answer within a second is reported as down, without other metrics. The clients and
-requests of a gateway's further processes are added.
+requests of a gateway's other processes are included in the totals.
 
 A cluster may have many thousand databases, so only the largest have series of their own. Their
 names are shown only to a client that may use them.
@@ -196,7 +196,7 @@ class Metrics:
     async def text(self, login: Login | None = None) -> str:
         """Collect all metrics, and return them in Prometheus' text format.
 
-        ``login`` is that of the client; without one, no database is named.
+        ``login`` identifies the scraping client. Without it, per-database series are omitted.
         """
         locator = self._router.locator
         groups = locator.groups_of_host()
@@ -264,7 +264,7 @@ class Metrics:
         return all(role in BUILT_IN for user in users for role in user["roles"])
 
     async def _ask(self, caller: Caller) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
-        """Ask the home server for its storage, its Raft role and, if it leads, the members."""
+        """Fetch the home server's storage info, its Raft role and, if it leads, the members."""
         storage: list[Any] = []
         raft, home = None, self._router.view.home
         try:

@@ -14,7 +14,8 @@ class RequestTimes:
     """A lock-free latency histogram for one thread. Prometheus's takes two locks per request."""
 
     def __init__(self) -> None:
-        # By request and outcome: each bucket's count, the overflow count, and the total seconds.
+        # Maps (request, outcome) to a list: the count of each bucket, the overflow count, and the
+        # total seconds.
         self.kinds: dict[tuple[str, str], list[float]] = {}
         self.created: dict[tuple[str, str], float] = {}
 

@@ -1,4 +1,4 @@
-"""Whether a gateway's own server runs and is up to date, for Kubernetes and other supervisors.
+"""Liveness and catch-up checks of a gateway's own server, for supervisors such as Kubernetes.
 
 A gateway passes queries on to other servers, so it stays ready for clients while its own server is
 dead or frozen. A supervisor that is about to stop another host must know about the server itself.
@@ -43,7 +43,7 @@ class ServerProbe:
         self._view = router.view
         self._running: asyncio.Task[str] | None = None
         self._asking: asyncio.Task[str] | None = None
-        self.has_passed = False  # the server has been caught up at some time
+        self.has_passed = False  # the catch-up check has succeeded at least once
         # Whether the group's leader answered the last check, and reported no problem of its own.
         self.leader_is_well = False
 
@@ -106,7 +106,10 @@ class ServerProbe:
 
 
 def _problem(servers: list[Row], server_id: int, target: int) -> str:
-    """The reason, by the rows of SHOW SERVERS, why a server has not caught up to ``target``."""
+    """Why a server has not caught up to log index ``target``, or "" if it has.
+
+    ``servers`` holds the rows of SHOW SERVERS.
+    """
     row = next((row for row in servers if row["id"] == server_id), None)
     if row is None or row["role"] in ("joining", "removed", "waiting"):
         return f"Server {server_id} is not a full member of the cluster."

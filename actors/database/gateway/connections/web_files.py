@@ -1,4 +1,4 @@
-"""The files of the page for browsers, which lie in ``actors/database/gateway/page/``.
+"""Serves the static files of the web page, from ``actors/database/gateway/page/``.
 
 A Content-Security-Policy lets the page load only these files and connect only to this server, and
 forbids inline scripts. Browsers ask each time whether a file has changed, because old modules would
@@ -38,7 +38,7 @@ _POLICY = "; ".join(
 def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
     """The text and headers of the web page's file at ``path``; None if there is none.
 
-    ``accept`` is the request's header, which tells browsers from other programs.
+    ``accept`` is the request's Accept header, which distinguishes browsers from other programs.
     """
     if path in ("/", _PREFIX, _PREFIX[:-1]):
         name = "index.html" if "text/html" in accept or path != "/" else ""
@@ -59,7 +59,7 @@ def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
 
 @cache
 def page_files() -> dict[str, str]:
-    """Read the page's files, which are few and small, into a dictionary by relative path."""
+    """Load all files of the web page, keyed by relative path. They are few and small."""
     return dict(_files_below(resources.files("rayft.actors.database.gateway") / "page", ""))
 
 

@@ -1,13 +1,13 @@
-"""Bolt for browsers: the same bytes in the binary frames of a WebSocket, on the same port.
+"""Bolt over WebSocket, for browsers. Binary frames carry the Bolt stream, on the Bolt port.
 
 ``WebSocket`` stands between the socket and a session: to the socket it is the protocol, to the
 session the transport. The ``websockets`` library parses the frames. Their payload is passed on as
 it arrives, because Bolt has its own message framing. ``pages.py`` answers HTTP requests that ask
 for no WebSocket.
 
-Browsers let every page connect to any address, this machine's own too. A page may only do so here
-if it comes from this machine, or from a site that the operator named: else any site that somebody
-visits could ask a database on loopback that has no users. (RFC 6455 section 10.2)
+Browsers let any page open a WebSocket to any address, including localhost. So a page is accepted
+only if its origin is this machine, or a site that the operator has allowed. Otherwise any site that
+a user visits could query a local database that has no authentication (RFC 6455 section 10.2).
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def may_connect(origin: str | None, allowed: Sequence[str]) -> bool:
 
 
 class _Frames(ServerProtocol):
-    """Limits the size of a frame, and not that of a message, which is never put together."""
+    """A WebSocket parser that limits frame size only, since messages are never reassembled."""
 
     def __init__(self) -> None:
         super().__init__(
@@ -203,7 +203,7 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         return self._transport.get_extra_info(name, default)
 
-    # ----------------------------------------------------------------- inside
+    # --- internals
 
     @property
     def _ended(self) -> bool:
@@ -246,7 +246,11 @@ class WebSocket(asyncio.Transport, asyncio.Protocol):
         self._flush(asked=False)
 
     def _flush(self, *, asked: bool) -> None:
-        """Send the pending frames. ``asked`` says that the session, not the library, wrote them."""
+        """Send the pending frames.
+
+        ``asked`` is true if the Bolt session wrote them, and false for automatic output such as
+        pongs.
+        """
         for data in self._frames.data_to_send():
             if not data:
                 if self._silent and self._frames.handshake_exc is not None:

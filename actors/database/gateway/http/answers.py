@@ -1,6 +1,6 @@
-"""The body of an answer of the Query API: one JSON document, or JSON Lines.
+"""Encodes the response body of the Query API, as one JSON document or as JSON Lines.
 
-A document has ``data`` with the names of the columns and the rows, then what is known at the end:
+A document has ``data`` with the names of the columns and the rows, followed by the summary:
 counters, notifications, a plan, bookmarks, errors. In JSON Lines each line is an event (``Header``,
 ``Record``, ``Summary``, ``Error``), so that a client can use the first rows while others are made.
 

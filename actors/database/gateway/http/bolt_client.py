@@ -1,4 +1,4 @@
-"""A client of a Bolt session in the same process: no socket, the same bytes.
+"""An in-process Bolt client, which exchanges protocol bytes with a session without a socket.
 
 An HTTP request is thus an ordinary Bolt client, so authentication, limits, routing and metrics are
 implemented once. ``BoltClient`` acts as the session's transport. An unread result pauses the
@@ -174,7 +174,7 @@ class BoltClient(asyncio.Transport):
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
         """Ignore the limits, because this transport has a fixed one."""
 
-    # Requests come one at a time, so there is nothing to hold back.
+    # Requests are sent one at a time, so reading needs no flow control.
 
     def is_reading(self) -> bool:
         return True

@@ -24,7 +24,7 @@ __all__ = ["HttpExchange", "HttpRefusal"]
 
 
 class HttpRefusal(Exception):
-    """An error response: an HTTP status, with a status code and a message as Neo4j has them."""
+    """An error response: an HTTP status, plus a Neo4j error code and a message."""
 
     def __init__(
         self, status: int, code: str, message: str, headers: Mapping[str, str] | None = None
@@ -65,7 +65,7 @@ class HttpExchange(asyncio.Protocol):
 
     @property
     def ends(self) -> dict[str, Any]:
-        """The addresses of both ends of the connection, by asyncio's names for them."""
+        """The connection's two socket addresses, keyed by "peername" and "sockname"."""
         return {name: self._transport.get_extra_info(name) for name in ("peername", "sockname")}
 
     def header(self, name: str) -> str:
@@ -152,7 +152,7 @@ class HttpExchange(asyncio.Protocol):
     def resume_writing(self) -> None:
         self._writable.set()
 
-    # ----------------------------------------------------------------- inside
+    # --- internals
 
     async def _serve(self) -> None:
         try:

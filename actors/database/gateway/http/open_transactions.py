@@ -1,7 +1,7 @@
-"""Explicit transactions of the Query API, between the requests that use them.
+"""Keeps the Query API's explicit transactions open between HTTP requests.
 
-A transaction is found by its id, which cannot be guessed, and by the user who began it. One
-request at a time may use it. It is rolled back when no request has come for a while, as Neo4j does.
+A transaction has an unguessable id, and only the user who began it can use it, with one request at
+a time. As in Neo4j, it is rolled back after an idle timeout.
 """
 
 from __future__ import annotations

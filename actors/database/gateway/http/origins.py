@@ -1,8 +1,8 @@
 """Which web pages may send requests to the Query API.
 
-Browsers send a request for any page, and say from where that page came (``Origin``). Only the page
-that this port serves has a use for the answer, since no other site may read it. So the origin must
-be the address that the request was sent to.
+Browsers let any page send a request, and name the page's site in the ``Origin`` header. Only the
+page that this port serves can read the response. So the origin must equal the address that the
+request was sent to.
 
 That check is not enough without authentication: the owner of a domain can point it at 127.0.0.1
 while a user views the owner's page ("DNS rebinding"). The address must then be one that nobody else
@@ -18,7 +18,7 @@ __all__ = ["OriginPolicy"]
 
 
 class OriginPolicy:
-    """Decides by ``Origin`` and ``Host`` whether a web page may use the Query API.
+    """Decides whether a web page may use the Query API, from its ``Origin`` and ``Host``.
 
     Args:
         login: whether clients must log in.

@@ -1,12 +1,12 @@
 """Neo4j's Query API: Cypher by ``POST /db/{name}/query/v2``, for programs without a driver.
 
-Each request is a Bolt client of its own (``bolt_client.py``) for as long as it takes. An explicit
-transaction keeps its client until it ends, and each request to it must come from the user who began
-it. A client that fails to log on gets only that error, and its request body is not read.
+Each request opens its own in-process Bolt client (``bolt_client.py``). An explicit transaction
+keeps its client until it ends, and each request to it must come from the user who began it. A
+client that fails to log on gets only that error, and its request body is not read.
 
 Browsers let any page send requests to any address. So a page may only send requests if this server
-has served it (``origins.py``), the body must say that it is JSON, and no answer allows other sites
-to read it.
+has served it (``origins.py``), the body must have a JSON content type, and no answer allows other
+sites to read it.
 
 Source: https://neo4j.com/docs/query-api/current/.
 """
@@ -45,7 +45,7 @@ _PATH = re.compile(r"/db/([^/]+)/(?:(import)|query/v2(?:(/tx)(?:/([^/]+)(/commit
 # A probe that changes nothing, but is refused if the user may not write.
 _EMPTY_WRITE = "UNWIND [] AS nothing CREATE ()"
 _AGENT_CHARS_MAX = 200
-# A longer body is read in a thread, so that other clients of this gateway do not wait for it.
+# A body above this size is parsed in a thread, so that it does not block the event loop.
 _ASIDE_BYTES = 64 * 1024
 
 
@@ -53,7 +53,7 @@ class QueryApi:
     """Answers the requests of the Query API. It belongs to a gateway's event loop.
 
     ``new_session`` makes a Bolt session for a connection. ``origins`` decides which web pages may
-    ask.
+    send requests.
     """
 
     def __init__(
@@ -203,7 +203,8 @@ class _QueryResponder:
                 raise
             return await self._result_in_batches(client)
         batches = client.rows()
-        # If the query fails before its first rows, the status can still say so.
+        # Fetch the first rows before the headers are sent, so that an early failure still gets an
+        # HTTP error status.
         first: list[list[Any]] = await anext(batches, [])
         self._start()
         await self.exchange.write(self._form.head(fields) + self._form.rows(first))
@@ -212,7 +213,10 @@ class _QueryResponder:
         return summary_of(client.summary, counters=self.query.counters)
 
     async def _result_in_batches(self, client: BoltClient) -> dict[str, Any]:
-        """Run a first statement with CALL IN TRANSACTIONS, then begin the transaction again."""
+        """Rerun a transaction's first statement in autocommit mode, then begin the transaction.
+
+        This is for CALL { ... } IN TRANSACTIONS, which cannot run in an explicit transaction.
+        """
         self.begins = False
         await client.reset()
         summary = await self._result(client, self.query.transaction)
@@ -270,7 +274,7 @@ def _token(authorization: str) -> dict[str, str]:
     return {"scheme": "basic", "principal": name, "credentials": password}
 
 
-# The refusal of CALL { ... } IN TRANSACTIONS in an explicit transaction.
+# The error code for CALL { ... } IN TRANSACTIONS in an explicit transaction.
 _NEEDS_AUTOCOMMIT = "Neo.DatabaseError.Transaction.TransactionStartFailed"
 _CHALLENGE = {"WWW-Authenticate": 'Basic realm="Rayft"'}
 

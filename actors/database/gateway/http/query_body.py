@@ -15,7 +15,7 @@ from rayft.bolt.hydration import packer_for
 
 __all__ = ["QueryBody", "read_body"]
 
-# Each key with the type that it must have.
+# The valid keys of a request body, and the required type of each value.
 _KEYS: dict[str, type] = {
     "statement": str,
     "parameters": dict,

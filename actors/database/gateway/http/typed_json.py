@@ -1,7 +1,7 @@
-"""Values as JSON with their types, as Neo4j's Query API has them.
+"""Converts values to and from the typed JSON of Neo4j's Query API.
 
-Typed JSON says what each value is, ``{"$type": "Integer", "_value": "1"}``, so that nothing is lost
-on the way; parameters may come like that, too.
+Typed JSON tags each value with its type, as in ``{"$type": "Integer", "_value": "1"}``, so that no
+information is lost. It is used for both results and parameters.
 
 Source: https://neo4j.com/docs/query-api/current/typed-json/.
 """
@@ -26,7 +26,7 @@ from rayft.graph.values.temporal.values import temporal_text, zone_name
 
 __all__ = ["ValueRefused", "typed", "value_of"]
 
-# In the order of ``COORDINATE_TYPES``.
+# The Query API's names for vector coordinate types, in the order of ``COORDINATE_TYPES``.
 _COORDINATES = ("INT8", "INT16", "INT32", "INT64", "FLOAT32", "FLOAT64")
 
 
@@ -109,7 +109,7 @@ _TYPED: dict[type, tuple[str | Callable[[Any], str], Callable[[Any], Any]]] = {
 
 
 def value_of(document: Any) -> Any:
-    """The value that typed JSON stands for. Raises ``ValueRefused``."""
+    """Convert typed JSON to a value of the engine. Raises ``ValueRefused``."""
     if type(document) is not dict or document.keys() != {"$type", "_value"}:
         raise ValueRefused(
             'A parameter in typed JSON has this form: {"$type": "Integer", "_value": "1"}.'
@@ -131,7 +131,7 @@ def value_of(document: Any) -> Any:
 
 @cache
 def _readers() -> dict[str, tuple[type, Callable[[Any], Any]]]:
-    """For each ``$type``, the JSON type of its ``_value`` and the function that reads it."""
+    """Map each ``$type`` to the JSON type of its ``_value``, and the function that parses it."""
     # Imported lazily: it loads all of Cypher's functions, and few clients send typed values.
     from rayft.graph.cypher.functions import temporal_parse as parse
 

@@ -1,9 +1,9 @@
-"""``POST /db/{name}/import``: the files that somebody has dropped on the web page.
+"""``POST /db/{name}/import``: imports files that a user has dropped on the web page.
 
-The gateway does not read them. It passes the body to a process of its own (``transfer/upload.py``),
-and streams that process's output lines back. The process logs on at this port with the request's
-credentials, so it has the user's rights and no others. It ends with the request, and nothing is
-kept between requests.
+The gateway does not parse the files. It passes the body to a child process
+(``transfer/upload.py``), and streams that process's output lines back. The process logs on at this
+port with the request's credentials, so it has the user's rights and no others. It ends with the
+request, and nothing is kept between requests.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Uploads:
         self._turn = asyncio.Lock()
 
     async def answer(self, exchange: HttpExchange, database: str, token: Mapping[str, str]) -> None:
-        """Answer the request of a client that has logged on. Raises ``HttpRefusal``."""
+        """Run an authenticated client's upload, and stream its output. Raises ``HttpRefusal``."""
         scheme = "bolt+ssc" if exchange.encrypted else "bolt"
         address = f"{scheme}://{join_host_port(*exchange.ends['sockname'][:2])}"
         login = {"address": address, "database": database, "token": token}

@@ -45,7 +45,7 @@ from rayft.graph.errors import CypherError
 
 __all__ = ["AuditLog", "AuditTrail", "open_audit_log", "statement_text"]
 
-# Ten old files of 10 MiB: some 400,000 events.
+# The number of rotated log files to keep. At 10 MiB each, they hold about 400,000 events.
 FILES_KEPT = 10
 TEXT_CHARS_MAX = 2_000
 REPEATS_SECONDS = 60.0
@@ -69,7 +69,8 @@ _SCHEMA_PROCEDURES = (
     "db.createUniquePropertyConstraint",
 )
 _LOG = "BACKUP LOG"
-# The commands that work on the database of their session. The others name theirs, or need none.
+# The commands that operate on the session's database. All other commands name their database
+# explicitly, or need none.
 _OF_A_GRAPH = (BackupDatabase, RestoreDatabase, ProcedureCalls)
 
 
@@ -133,8 +134,8 @@ def open_audit_log(path: Path, server_id: int, *, rotates: bool = True) -> Audit
 class AuditTrail:
     """Turns one connection's requests into audit events.
 
-    ``address`` is the client's, and empty for programs on this host. ``impersonated`` is the user
-    as whom the next request that is recorded has run.
+    ``address`` is the client's address, and is empty for a Unix socket. Before a request is
+    recorded, the caller sets ``impersonated`` to the user whom that request impersonated.
     """
 
     def __init__(self, log: AuditLog, address: str) -> None:
@@ -147,10 +148,10 @@ class AuditTrail:
         self._archives = False  # whether this connection has already run BACKUP LOG
 
     def answered(self, request: Any, code: str = "", user: str = "", database: str = "") -> None:
-        """Record a request that was answered; ``code`` is that of its failure, or empty.
+        """Record an answered request. ``code`` is its error code, or empty on success.
 
-        ``user`` is who sent it, or who failed to log on if there is such a user. ``database`` is
-        that of a statement, if it is known.
+        ``user`` is the sender. After a failed login, it is the attempted user name if that user
+        exists. ``database`` is the database in which a statement ran, if known.
         """
         if self.impersonated and _shows_impersonation(request, code):
             event = {"event": "impersonate", "outcome": _outcome(code), "code": code, "user": user}

@@ -264,14 +264,14 @@ class Authenticator:
         self._failures.forgive(name, host)
         return identity
 
-    # ----------------------------------------------------------------- further processes
+    # --- sibling processes
 
     def defer_to(self, place: str) -> None:
         """Forward uncached passwords to the gateway's first process, while that is running."""
         self._first = place
 
     async def serve_siblings(self, place: str) -> None:
-        """Check passwords for the processes that defer to this one, until cancelled."""
+        """Check the passwords that the gateway's other processes forward, until cancelled."""
         await answer_siblings(place, self._answer_sibling)
 
     async def _answer_sibling(self, question: bytes) -> bytes:
@@ -349,7 +349,7 @@ class Authenticator:
             await asyncio.sleep(RETRY_SECONDS)
 
     def _servers(self) -> list[tuple[Caller, int]]:
-        """The servers of all groups, since each has the users. Those of this host come first."""
+        """The servers that can look up a user, local ones first. Every group stores the users."""
         deliveries = self._caller.router.locator.by_health()
         callers = [self._caller.in_group(delivery.group) for delivery in deliveries]
         servers = [(caller, server) for caller in callers for server in sorted(caller.view.servers)]
@@ -392,10 +392,11 @@ class Authenticator:
     # ----------------------------------------------------------------- the first administrator
 
     async def make_administrator(self) -> str:
-        """Give a cluster without an administrator the one that the operator has named, if any.
+        """Create the configured first administrator, unless the cluster already has one.
 
         Every gateway tries this at each start, and the leader accepts only the first attempt.
-        Returns, once that is decided, a sentence for the operator or an empty string.
+        Waits for the outcome, and returns a notice for the operator, or "" if there is nothing to
+        report.
         """
         if not self._settings.enabled:
             return ""
@@ -446,7 +447,7 @@ def _refused(message: str, user: str = "") -> LoginRefused:
     return LoginRefused(codes.UNAUTHORIZED, message, user)
 
 
-# Wrong passwords, and how long their senders must wait.
+# Login throttling: the number of wrong passwords at which delays begin, and the range of delays.
 
 FREE_BY_USER = 3
 FREE_BY_ADDRESS = 30

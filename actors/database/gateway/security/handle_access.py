@@ -1,10 +1,10 @@
 """The ways in which Python handles connect without a password.
 
 * A Unix socket (``local_sockets.py``) for the programs of the user who runs the database.
-* A secret, new with each start of a gateway, for programs inside the database's Ray cluster: Ray
-  keeps it (``ray_registry.py``), and whoever can read it there can run code on every host already.
-  It is a scheme of Bolt's LOGON, ``rayft``, so it works at the Bolt port. Where that is open to its
-  own host alone, and Ray is not, a port of Ray's address is opened that takes nothing but secrets.
+* A secret for programs inside the database's Ray cluster, regenerated at each start of a gateway.
+  It is stored in Ray (``ray_registry.py``); whoever can read it there can already run code on every
+  host. Clients send it at the Bolt port, with the LOGON scheme ``rayft``. If Bolt listens only on
+  loopback but Ray does not, an extra port on Ray's address accepts only the secret.
 
 Such a client acts for the cluster itself, and may register functions; see
 ``commands/procedures.py``.
@@ -183,7 +183,7 @@ def _remove_dead(directory: Path, port: int) -> None:
 
 
 def new_secret() -> str:
-    """Draw a random secret of 256 bits."""
+    """Generate a random 256-bit secret."""
     return secrets.token_urlsafe(32)
 
 

@@ -1,4 +1,4 @@
-"""The public keys of an OpenID Connect issuer: fetched when they are needed, and kept for a while.
+"""Fetches the public keys of an OpenID Connect issuer on demand, and caches them.
 
 Keys are fetched again when they are old, and when a token fits none of them, since issuers rotate
 their keys. Concurrent logins share one fetch, and fetches are rate-limited, so wrong tokens cannot
@@ -41,7 +41,7 @@ _THREADS_MAX: Final = 4
 
 
 class IssuerKeys:
-    """One issuer's keys. It belongs to the event loop; ``clock`` is monotonic."""
+    """The cache of one issuer's keys. It belongs to the event loop; ``clock`` is monotonic."""
 
     def __init__(self, settings: OidcSettings, clock: Callable[[], float]) -> None:
         self._settings = settings
@@ -53,7 +53,7 @@ class IssuerKeys:
         self._threads = threading.Semaphore(_THREADS_MAX)
 
     async def current(self) -> list[Key]:
-        """The keys, fetched again if they are old. Raises ``NotDone`` if there are none."""
+        """Return the cached keys, refreshed if stale. Raises ``NotDone`` if none are usable."""
         now = self._clock()
         if now - self._fetched_at >= KEPT_SECONDS_MAX:
             return await self.renewed()
@@ -62,7 +62,7 @@ class IssuerKeys:
         return self._keys
 
     async def renewed(self) -> list[Key]:
-        """The keys that the issuer has now. Raises ``NotDone`` if it does not give them."""
+        """Fetch the issuer's keys, bypassing the cache. Raises ``NotDone`` if that fails."""
         if await self._shared_fetch():
             raise NotDone(
                 "The token cannot be checked, because its issuer's keys cannot be fetched. The "
@@ -76,7 +76,7 @@ class IssuerKeys:
         return await asyncio.shield(self._fetching)
 
     async def _fetch(self) -> str:
-        """Fetch the keys, and return why that has failed; empty if it has not."""
+        """Fetch the keys into the cache. Return the reason for a failure, or "" on success."""
         await asyncio.sleep(max(0.0, self._tried_at + DISTANCE_SECONDS - self._clock()))
         try:
             async with asyncio.timeout(FETCH_SECONDS_MAX):
@@ -110,7 +110,7 @@ class IssuerKeys:
 
 
 def _keys_of(settings: OidcSettings, deadline: float) -> list[Key]:
-    """Fetch an issuer's keys for signatures, by discovery unless their address is given."""
+    """Fetch an issuer's signing keys. OIDC discovery finds their URL unless it is configured."""
     url = settings.jwks_uri
     if not url:
         described = _document(settings.discovery_url, deadline)

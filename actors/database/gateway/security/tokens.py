@@ -1,8 +1,9 @@
 """Logins with the JSON Web Tokens of an OpenID Connect issuer: Bolt's scheme ``bearer``.
 
 The gateway verifies a token, and takes the user's name and roles from its claims. Those travel with
-each request (``requests.TokenUser``); the token itself goes nowhere. Such a user is not in the
-replicated state, but the roles are, so their privileges may change while the user is logged on.
+each request (``requests.TokenUser``); the token itself never leaves the gateway. Such a user is not
+in the replicated state, but the roles are, so their privileges may change while the user is logged
+on.
 """
 
 from __future__ import annotations
@@ -36,7 +37,8 @@ ALGORITHMS: Final = (
 NAME_CHARS_MAX: Final = 256
 # The tolerated clock skew: how far the issuer's clock may be ahead, for the claim ``nbf``.
 SKEW_SECONDS: Final = 60
-# The maximum number of groups remembered so that a group without a role is logged only once.
+# The capacity of the set of seen groups, which ensures that a group without a role is logged only
+# once.
 _SEEN_GROUPS_MAX: Final = 10_000
 
 
@@ -109,7 +111,7 @@ class TokenVerifier:
     def _verified(
         self, token: str, header: Mapping[str, Any], keys: Iterable[Key]
     ) -> dict[str, Any] | None:
-        """The claims of a token that one of the keys has signed; None if none has."""
+        """Verify a token, and return its claims; None if its signature matches none of ``keys``."""
         algorithm, key_id = header["alg"], header.get("kid")
         for key in keys:
             if key_id not in (None, key.get("kid")) or key.get("alg", algorithm) != algorithm:
@@ -140,14 +142,17 @@ class TokenVerifier:
         return None
 
     def _groups(self, user: str, claims: Mapping[str, Any]) -> list[str]:
-        """The groups in a token, whose claim is a list or one name."""
+        """Extract the user's groups from a token. The claim may be a list or a single name."""
         claim = _claim(claims, self._settings.groups_claim)
         if claim is None:  # Microsoft Entra omits the claim for a user in more than 200 groups
             log.warning("a token has no groups", user=user, claim=self._settings.groups_claim)
         return [g for g in (claim if isinstance(claim, list) else [claim]) if isinstance(g, str)]
 
     def _roles(self, group: str) -> set[str]:
-        """The roles for a group. A mapping may leave out the slash that begins Keycloak's paths."""
+        """Map a token's group to roles.
+
+        Keycloak's group paths begin with a slash, which the configured mapping may omit.
+        """
         mapping = self._settings.group_to_role
         mapped = mapping.get(group if group in mapping else group.removeprefix("/"), ())
         return {role for role in (mapped if mapping else (group,)) if not name_problem(role)} - {
@@ -155,7 +160,7 @@ class TokenVerifier:
         }
 
     async def _log_groups_without_roles(self, user: str, roles: Mapping[str, set[str]]) -> None:
-        """Log the groups that are new here, and map to no role or to one that does not exist."""
+        """Warn once about each group that maps to no role, or to a role that does not exist."""
         new = [group for group in roles if hash(group) not in self._seen_groups]
         if not new:
             return

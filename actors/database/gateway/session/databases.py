@@ -1,4 +1,4 @@
-"""Which database a client means. The functions are generators of steps, and do no I/O.
+"""Resolves the database that a client's statement uses. It yields steps, and does no I/O.
 
 A statement runs in the database of its USE clause, else in that of its session, else in the one
 that USE DATABASE has chosen for the connection, else in the user's home database. In the last case
@@ -41,7 +41,7 @@ __all__ = [
     "shown_name",
 ]
 
-# No database has a longer name, and no server is sent one.
+# Longer names are rejected without asking a server, since no database can have one.
 NAME_CHARS_MAX: Final = 256
 _SYSTEM_OF: Final = f"{SYSTEM_DATABASE}{SEPARATOR}"
 
@@ -53,7 +53,10 @@ _PERMANENT: Final = {
 
 
 def requested_name(name: Any) -> str:
-    """A client's name of a database in lower case; empty for none. Raises ``RequestFailed``."""
+    """Lowercase the database name that a client sent; return "" if it sent none.
+
+    Raises ``RequestFailed`` if the name is too long.
+    """
     text = str(name).lower() if name else ""
     if len(text) > NAME_CHARS_MAX:
         raise _not_found(f"{text[:NAME_CHARS_MAX]}...")
@@ -88,7 +91,7 @@ def known_name(delivery: Delivery, client: Client, name: str) -> str:
 
 
 def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
-    """The name of the database that a name, an alias, or "" for the home database stands for.
+    """Resolve a name, an alias, or "" (the home database) to the database's real name.
 
     While no server answers, the last cached result is used, or else the name itself. Raises
     ``RequestFailed`` if the client cannot use the database, or ``NotDone`` if no server can say
@@ -131,7 +134,7 @@ def shown_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
 
 
 def one_database(delivery: Delivery, client: Client, names: Iterable[str], code: str) -> Steps[str]:
-    """Return the first of some names, once it is certain that all stand for the same database.
+    """Check that all ``names`` resolve to the same database, and return the first name.
 
     Raises ``RequestFailed`` with ``code`` if they do not, and what ``real_name`` raises.
     """

@@ -25,12 +25,12 @@ __all__ = [
 
 # A change of users or settings that is made when its transaction commits. It returns its log index.
 HeldChange = Callable[[], Awaitable[int]]
-# Counts a request: the name of its message, its outcome, and the seconds that it took.
+# A callback that records a request's metrics: its message name, outcome and duration in seconds.
 Measure = Callable[[str, str, float], None]
 
 
 class Drain(GatewayStep):
-    """The step that waits until the client has read enough of what it was sent."""
+    """The step that waits until the client's write buffer has drained (backpressure)."""
 
 
 class LogOn(GatewayStep):
@@ -40,7 +40,7 @@ class LogOn(GatewayStep):
 
 
 class Execute(GatewayStep):
-    """The step that executes a command: a statement that is not only a graph query.
+    """The step that executes a command: a statement that the gateway handles at least in part.
 
     The result is a ``Reply`` with the whole answer, or the ``Statement`` that a server is to run.
     """

@@ -1,12 +1,12 @@
 """Translates errors to the status codes and messages of Bolt's FAILURE.
 
-Two codes say more to a driver that routes (``neo4j://``): on ``Cluster.NotALeader`` it forgets this
-server as a writer and asks for a new routing table, and on ``General.DatabaseUnavailable`` it drops
-this server for reads as well. The driver retries after both. So ``NotALeader`` is sent if a leader
-was needed and is gone, and ``DatabaseUnavailable`` if this gateway can do nothing at all. A driver
-that does not route (``bolt://``) does not retry ``NotALeader``; it gets a transient error code
-instead. ``General.ForbiddenOnReadOnlyDatabase`` is never true here: a gateway sends writes to the
-leader.
+Two codes have side effects in a routing driver (``neo4j://``): on ``Cluster.NotALeader`` it forgets
+this server as a writer and asks for a new routing table, and on ``General.DatabaseUnavailable`` it
+drops this server for reads as well. The driver retries after both. So ``NotALeader`` is sent if a
+leader was needed and is gone, and ``DatabaseUnavailable`` if this gateway can do nothing at all. A
+driver that does not route (``bolt://``) does not retry ``NotALeader``; it gets a transient error
+code instead. ``General.ForbiddenOnReadOnlyDatabase`` is never needed here, because a gateway
+forwards writes to the leader.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class RequestFailed(Exception):
 
 
 class LeaderGone(RequestFailed):
-    """The leader that had a transaction was lost, or leads no more; nothing of it was done."""
+    """A transaction's leader was lost or deposed. The transaction had no effect."""
 
 
 def leader_switched(*, read: bool = False) -> RequestFailed:
@@ -55,8 +55,8 @@ def rows_lost() -> RequestFailed:
 def failure_of(error: Exception, *, routed: bool = False, own_timeout: bool = False) -> Failure:
     """Make the FAILURE message for a request that ended with ``error``.
 
-    ``routed`` says that the driver routes, and ``own_timeout`` that the client has set the time
-    limit.
+    ``routed`` means that the driver uses routing (``neo4j://``), and ``own_timeout`` that the
+    client has set the time limit.
     """
     code, message = _code_and_message(error)
     if own_timeout and code == codes.TRANSACTION_TIMED_OUT:

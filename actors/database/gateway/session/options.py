@@ -1,13 +1,13 @@
-"""A transaction's options, read from the extra fields of BEGIN or an autocommit RUN.
+"""Parses a transaction's options from the extra fields of BEGIN or an autocommit RUN.
 
-Beside Bolt's own fields, these keys of the transaction's metadata count::
+Beside Bolt's own fields, these keys of the transaction's metadata are recognized::
 
     rayft.read               "linearizable"   everything that was acknowledged before the read began
                              "bookmark"       at least what the session has seen
                              "local"          whatever the server that is asked has applied
     rayft.max_staleness_ms   how far the server that answers may be behind; -1 for no limit
-    rayft.isolation          "snapshot"       COMMIT fails if another one has written the same
-                             "serializable"   COMMIT fails if the client would be told otherwise now
+    rayft.isolation          "snapshot"       COMMIT fails on a write-write conflict
+                             "serializable"   COMMIT fails if the results would be different now
     rayft.transaction_id     an idempotency key: see SHOW TRANSACTION OUTCOME
     rayft.snapshot           true, with BEGIN in read mode: other connections may read the same
                              state. The answer names the state under the same key
@@ -97,14 +97,17 @@ def _set_read_level(request: Begin, level: Any, staleness_ms: Any) -> None:
 
 
 def own_metadata(metadata: dict[str, Any]) -> bytes:
-    """Pack the client's own metadata for the servers; empty if there is none, or too much."""
+    """Pack a transaction's metadata without the ``rayft.*`` keys; b"" if empty or too large."""
     own = {key: value for key, value in metadata.items() if not key.startswith("rayft.")}
     packed = _PACKER.pack(own) if own else b""
     return packed if len(packed) <= limits.METADATA_BYTES_MAX else b""
 
 
 def part_request(value: Any, statement: Statement) -> tuple[int, ReadPart]:
-    """The server and the request for a value of ``rayft.part``. Raises ``RequestFailed``."""
+    """Parse a value of ``rayft.part``; return the server id and the request to send there.
+
+    Raises ``RequestFailed``.
+    """
     try:
         name, part, parts = value
         in_group, _, further = name.partition("@")
@@ -134,7 +137,7 @@ def checked_key(key: Any) -> bytes:
 
 
 def bookmark_index(bookmark: Any) -> int:
-    """The number in a bookmark. Raises ``RequestFailed``."""
+    """Parse a bookmark into its integer form. Raises ``RequestFailed``."""
     index = index_of(bookmark) if isinstance(bookmark, str) else None
     if index is None:
         raise RequestFailed(

@@ -5,12 +5,13 @@
     ready = session.resume(result)    # the result of ``ready.step``, or its error
     ready = session.close()           # the connection is gone
 
-``bolt.ServerConnection`` knows the protocol, and ``GatewayTransaction`` the servers. The session
-answers one request at a time. Each handler is a generator, which yields the steps for which it must
-wait (``cluster/steps.py``, ``events.py``). A RESET, or the client's end, interrupts the handler.
+``bolt.ServerConnection`` implements the protocol, and ``GatewayTransaction`` talks to the servers.
+The session answers one request at a time. Each handler is a generator, which yields the steps for
+which it must wait (``cluster/steps.py``, ``events.py``). A RESET, or a disconnect, interrupts the
+handler.
 
-A RUN and the PULL behind it travel to the server as one request. BEGIN is answered here, and
-travels with the transaction's first statement. ``databases.py`` says in which database that runs.
+A RUN and a pipelined PULL travel to the server as one request. BEGIN is answered here, and travels
+with the transaction's first statement. ``databases.py`` says in which database that runs.
 """
 
 from __future__ import annotations
@@ -85,7 +86,8 @@ __all__ = ["NEO4J_VERSION", "Session"]
 NEO4J_VERSION = "5.26.0"
 AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 
-# The number of pipelined requests answered without a server before other clients get a turn.
+# The number of pipelined requests that a session answers in a row before it yields to other
+# clients.
 ANSWERS_AT_ONCE_MAX = 64
 # Neo4j's error code for using a second database in one transaction.
 _ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"
@@ -102,7 +104,7 @@ class Session:
         self, client: Client, delivery: Delivery, measure: Measure, *, audited: bool
     ) -> None:
         self.client = client
-        self._audited = audited  # whether ``SessionEffects.answered`` is wanted
+        self._audited = audited  # whether to fill ``SessionEffects.answered``
         self.connection = ServerConnection()
         self.writable = True  # false while the client does not read what it was sent
         self.busy = False  # a request is under way
@@ -393,7 +395,7 @@ class Session:
         self._succeed()
 
     def _end_transaction(self, *, commit: bool) -> Steps[int]:
-        """End the explicit transaction, and return the number of its bookmark."""
+        """Commit or roll back the explicit transaction; return its bookmark as an integer."""
         transaction, index = self._transaction, 0
         assert transaction is not None
         if not commit:
@@ -409,7 +411,7 @@ class Session:
     # ----------------------------------------------------------------- statements
 
     def _run(self, request: bolt.Run) -> Steps[None]:
-        """Answer RUN, and the PULL behind it if that has arrived."""
+        """Answer RUN, together with a pipelined PULL if one has already arrived."""
         connection, qid, command = self.connection, request.qid, classify(request.query)
         pull = connection.peek()
         rows = pull.n if isinstance(pull, bolt.Pull) and pull.qid in (-1, qid) else 0
@@ -498,7 +500,7 @@ class Session:
         return one_database(self._delivery, self.client, names, codes.STATEMENT_SYNTAX_ERROR)
 
     def _run_keyword(self, request: bolt.Run, keyword: str) -> Steps[StatementResult]:
-        """Answer BEGIN, COMMIT or ROLLBACK as a statement, which Memgraph's clients send."""
+        """Execute BEGIN, COMMIT or ROLLBACK sent as query text, as Memgraph's clients do."""
         if keyword == "BEGIN" and self._transaction is not None:
             raise RequestFailed(codes.REQUEST_INVALID, error_texts.BEGUN_ALREADY)
         if keyword != "BEGIN" and self._transaction is None:

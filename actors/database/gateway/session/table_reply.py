@@ -1,4 +1,4 @@
-"""Encodes the reply to a statement whose rows the gateway has produced itself, or amends one."""
+"""Encodes replies for statements that the gateway answers itself, and edits encoded replies."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def table_reply(
     database: str,
     more: Mapping[str, Any] | None = None,
 ) -> Reply:
-    """The answer to a RUN with these columns and rows; ``more`` is added to its summary.
+    """Encode ``table`` as the complete reply to a RUN. ``more`` is added to the summary.
 
     ``database`` is empty if it is not known. It must not be guessed, because a driver would cache
     the name as its home database.
@@ -48,7 +48,7 @@ def table_reply(
 
 
 def without_database(head: bytes, dialect: Dialect) -> bytes:
-    """The encoded answer to a RUN, without the name of its database."""
+    """Remove the database name from the encoded SUCCESS message of a RUN."""
     (answer,) = decode_messages(head, dialect)
     assert isinstance(answer, Success), "a failure has no result"
     rest = {key: value for key, value in answer.metadata.items() if key != "db"}
