@@ -1,27 +1,26 @@
 """A server's memory budget, shared by all running statements and open results.
 
 The limit is on what the operating system counts: resident memory, without the pages of mapped
-files, which the system can drop. Estimates only decide whom to stop. Parts of the limit are
-reserved in this order::
+files, which the system can drop. Estimates only decide which transaction to stop. The thresholds
+are these fractions of the limit::
 
     70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
     78%   SMALL_WRITES_PART   small writes may add data to here, and then use their reserve
-    85%   INDEXES_PART        an index that was not in use since the start is filled up to here
+    85%   INDEXES_PART        an index that is first used after startup may be filled to here
     88%   QUERIES_PART        above, idle readers are stopped, then the largest transaction
-    95%   LAST_PART           above, whoever asks for more is stopped
+    95%   LAST_PART           above, any statement that requests more memory is stopped
 
-A statement takes a *loan* when it holds a MiB, or has run for some chunks, and reports its memory
-use to that loan from then on (``graph/cypher/runtime/budget.py``). So small statements never come
-here, and are never stopped. A loan ends when its statement's objects are freed, and with them its
-memory.
+A statement opens a *loan* (``PoolLoan``) once it holds a MiB, or has processed several chunks, and
+reports its memory use to that loan from then on (``graph/cypher/runtime/budget.py``). So small
+statements are neither tracked nor stopped. A loan ends when its statement's objects are freed.
 
 *Data* is what stays when no statement runs: the graph, its indexes, the log and the program. It is
 measured twice a second, by a *sweep*.
 
-Each sweep first returns freed pages to the operating system, unless the server is at work and far
+Each sweep first returns freed pages to the operating system, unless the server is busy and far
 below its limit. When embedded in a user's program, it does so only after checkpoints and after
-growth. It collects garbage if there is a sign of some. Both tasks are limited to a fraction of the
-time, which is larger when memory is short.
+growth. It runs the garbage collector if it suspects much garbage. Both tasks are limited to a
+fraction of the time, which is larger when memory is short.
 """
 
 from __future__ import annotations
@@ -154,9 +153,9 @@ class PoolLoan:
             self._pool.make_room(self, more)
 
     def reserve(self, size_bytes: int, /) -> None:
-        """Reserve ``size_bytes`` more for a moment, or release them with 0.
+        """Reserve ``size_bytes`` more for a short-lived allocation; 0 ends the reservation.
 
-        Raises as ``resize``.
+        Raises ``GraphError`` if the statement must stop.
         """
         self.reserved = size_bytes, self._pool.resident_bytes()
         if size_bytes:
@@ -164,7 +163,7 @@ class PoolLoan:
 
 
 class _Chore:
-    """Periodic work that may take long, and so pauses for a multiple of its duration."""
+    """A rate-limited periodic task: after each run it pauses for a multiple of its duration."""
 
     def __init__(self, work: Callable[[], None], clock: Callable[[], float]) -> None:
         self._work = work
@@ -177,7 +176,7 @@ class _Chore:
         least = min(rest_times, _REST_TIMES_WHEN_SHORT) * self._seconds
         rest = max(min(rest_times * self._seconds, _REST_SECONDS_MAX), least)
         if self.due and started - self._ended_at >= rest:
-            self.due, self._ended_at = False, inf  # no other thread begins it meanwhile
+            self.due, self._ended_at = False, inf  # keeps other threads from starting it
             self._work()
             self._ended_at = self._clock()
             self._seconds = self._ended_at - started
@@ -236,7 +235,7 @@ class MemoryPool:
         return self._process.resident_bytes()
 
     def lent_bytes(self) -> int:
-        """The bytes that running statements, open results and transactions report to hold."""
+        """The total memory reported by running statements, open results and transactions."""
         return sum(loan.total_bytes for loan in self._all_loans())
 
     def spare_bytes(self) -> int:
@@ -281,7 +280,10 @@ class MemoryPool:
         return decoded
 
     def make_room(self, asking: PoolLoan, more_bytes: int) -> None:
-        """Free memory for a loan, stopping a larger one if need be, or raise ``GraphError``."""
+        """Make room for the loan ``asking`` to grow, stopping larger transactions if necessary.
+
+        Raises ``GraphError`` if the asking statement itself must stop.
+        """
         if asking.stopped_bytes is not None:
             raise self._error(asking.stopped_bytes)
         now = self._clock()
@@ -330,14 +332,22 @@ class MemoryPool:
         return sum(loan.total_bytes for loan in self._all_loans() if _is_ending(loan))
 
     def _is_to_blame(self, loan: PoolLoan) -> bool:
-        """Whether a loan is large, or the server's memory has grown since it became short."""
+        """Whether a loan's statement should be stopped in a memory shortage.
+
+        It should if the loan is large, or if memory use has grown since the loan first met a
+        shortage.
+        """
         resident = self.resident_bytes()
         loan.resident_before = loan.resident_before or resident
         grown = resident - loan.resident_before
         return loan.total_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
 
     def _excess(self, more_bytes: int) -> float:
-        """The bytes by which resident or lent memory would exceed the limit for queries."""
+        """By how many bytes ``more_bytes`` would push memory use over the limit for queries.
+
+        Memory use is the larger of the resident memory and the estimate from the loans. The result
+        is negative if there is room.
+        """
         loans = self._all_loans()
         promised = self.measured.data_bytes + sum(loan.total_bytes for loan in loans)
         if steps := [loan.reserved for loan in loans if loan.reserved[0]]:
@@ -395,7 +405,7 @@ class MemoryPool:
             )
         )
 
-    # ----------------------------------------------------------------- from time to time
+    # --- periodic work -----------------------------------------------------------------
 
     def _return_pages(self) -> None:
         self._has_freed = False
@@ -403,11 +413,11 @@ class MemoryPool:
         self._least_bytes = self.resident_bytes()
 
     def note_freed(self) -> None:
-        """Have a later sweep return freed pages, also in a user's program."""
+        """Make a later sweep return freed pages to the system, even in embedded mode."""
         self._has_freed = True
 
     def release(self) -> None:
-        """Return all memory that is not in use, however long that takes."""
+        """Collect garbage and return freed pages to the system, however long that takes."""
         self._collect.due = self._trim.due = True
         self._release(0)
 
@@ -440,7 +450,7 @@ class MemoryPool:
             self._evict(excess - self._ending_bytes())
 
     def _has_pages_to_return(self, resident: int, is_written: bool) -> bool:
-        """Whether a user's program may hold many freed pages that no query is about to use."""
+        """In embedded mode, whether many pages may be free that no query is about to reuse."""
         self._least_bytes = min(self._least_bytes, resident)
         is_queried = bool(self._loans) or self._clock() - self._measured_at < _QUERIED_SECONDS
         has_grown = resident > self._least_bytes + _PROGRAM_GROWTH_BYTES
@@ -473,7 +483,7 @@ class MemoryPool:
         return min(max(resident - self.lent_bytes(), before), explained)
 
     def _evict(self, excess: float) -> None:
-        """Stop large or old transactions that request no memory, to free ``excess`` bytes.
+        """Free ``excess`` bytes by stopping large or old transactions, even idle ones.
 
         Even a small transaction pins the snapshot of the graph on which it began.
         """

@@ -75,7 +75,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     # For these two, the leader checks further privileges that depend on the requested change.
     requests.ChangeDatabases: Right.READ,
     requests.ChangeUsers: Right.READ,
-    # The requests of commands need what the table of commands says.
+    # A request that implements a command needs the same right as that command.
     requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
     requests.StorageInfo: RULES[commands.ShowStorageInfo].need,
     requests.EraseDeletedData: RULES[commands.EraseDeletedData].need,
@@ -270,7 +270,10 @@ def rights_for(prepared: Prepared) -> tuple[Demand, ...]:
 
 
 def actions_for(need: Right | PrivilegeAction, name: str) -> list[tuple[PrivilegeAction, str]]:
-    """The privileges that a demand requires, each with the name that it must cover, if any."""
+    """Translate a right into (privilege, procedure or function name) pairs to check.
+
+    The name is empty for a privilege that does not apply to one procedure or function.
+    """
     own = (need,) if isinstance(need, PrivilegeAction) else _PROCEDURES.get(name, _RIGHTS[need])
     actions = [(action, "") for action in (_P.ACCESS, *own)]
     if name.endswith(FUNCTION_SUFFIX):

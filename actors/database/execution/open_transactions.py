@@ -1,7 +1,7 @@
 """A server's state between requests: open transactions and their cursors.
 
-Both are known by their gateway and the id of the request that made them. They belong to a client's
-connection and go with it, and they are closed when they are not used for a while.
+Both are keyed by their gateway and the id of the request that created them. They are closed when
+their client's connection closes, or after an idle timeout.
 """
 
 from __future__ import annotations
@@ -75,7 +75,10 @@ class OpenTransactions:
         return transaction
 
     def _is_full_for(self, new: OpenTransaction) -> bool:
-        """Whether a database may open no further explicit transaction. Call with the mutex."""
+        """Whether ``new`` would exceed the limit on explicit transactions.
+
+        A database with few of them may go up to twice the limit. The caller must hold the mutex.
+        """
         if new.autocommit:
             return False
         most = limits.TRANSACTIONS_MAX

@@ -25,7 +25,10 @@ __all__ = ["caller_of", "changes_only_catalog", "check_catalog_access"]
 def caller_of(
     transaction: OpenTransaction, guard: PrivilegeGuard, window: RetentionWindow | None
 ) -> StatementCaller:
-    """The user and the database of a transaction. ``window`` is that database's past."""
+    """Describe a transaction's user and database for the procedures that it calls.
+
+    ``window`` is the database's time-travel range, if it keeps history.
+    """
     request = transaction.request
     statement = getattr(transaction.running or request, "statement", None)
     base, record = transaction.database.base, transaction.database.record
@@ -51,7 +54,7 @@ def caller_of(
 def changes_only_catalog(context: RequestContext) -> bool:
     """Whether an autocommit statement or a COMMIT changes projections, and leaves the graph alone.
 
-    A read-only database and a standby take such a write.
+    Even a read-only database or a standby accepts such a write.
     """
     if context.prepared is not None:
         return context.prepared.only_catalog
@@ -62,7 +65,11 @@ def changes_only_catalog(context: RequestContext) -> bool:
 
 
 def check_catalog_access(prepared: Prepared, begin: Begin) -> None:
-    """Raise ``GraphError`` if a write must go to the leader, or writes more than it may."""
+    """Check a writing statement in a read-mode transaction, which may change only projections.
+
+    Raises ``CHANGES_CATALOG`` if the gateway must retry on the leader, and the error for a write in
+    read mode if a ``catalog_only`` transaction writes anything else.
+    """
     if begin.read_only and prepared.only_catalog:
         error = write_in_read_mode()
         raise CypherError(error.message, detail=CHANGES_CATALOG, code=error.code)

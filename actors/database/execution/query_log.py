@@ -5,9 +5,9 @@ additions, since its text is masked only once for each plan. The time of a state
 arrival of its request to the reply. A result that is read in several requests adds their times, so
 the time that a client takes between them does not count.
 
-No value of a user is recorded. Texts are masked, a plan shows only operators and names, parameters
-and error messages are left out, and a text that could not be prepared is not shown at all: it may
-be a misspelled command with a password that lacks its quotes.
+No user data is recorded. Literals in query texts are masked, a plan shows only operators and names,
+parameters and error messages are left out, and a text that could not be prepared is not shown at
+all: it may be a misspelled command with a password that lacks its quotes.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ class TextTotals(Totals, gc=False):
             self.max_seconds = seconds
 
     def examine_if_long(self, shape: Shape, root: Root, run_seconds: float) -> None:
-        """Store the plan and the index advice after a run that had no request."""
+        """Store the plan and index advice if a run that bypasses ``QueryLog.record`` was slow."""
         if run_seconds >= _EXAMINED_SECONDS:
             _examine(self, shape, root)
 
@@ -98,7 +98,7 @@ class _LoggedCall:
 
 
 class QueryLog:
-    """Totals the statements of a server, and logs the slow ones. Thread-safe.
+    """Collects statistics on a server's statements, and logs the slow ones. Thread-safe.
 
     Args:
         slow_seconds: a statement that takes at least this long is logged.
@@ -119,7 +119,7 @@ class QueryLog:
         self._user_name = user_name
         self._lock = threading.Lock()
         self._entries: dict[tuple[int, str], TextTotals] = {}  # by database number and text
-        # The statements that have a cursor, by gateway and cursor.
+        # The statements with unread rows, keyed by gateway and cursor id.
         self._unread: dict[tuple[int, int], _LoggedCall] = {}
         self._second_began = 0.0
         self._lines: dict[str, int] = {}  # the lines logged in the current second, by outcome
@@ -198,7 +198,7 @@ class QueryLog:
         return found
 
     def drain(self) -> tuple[float, list[tuple[int, TextTotals]]]:
-        """Return the totals since the last call, and reset them. A reader reports these."""
+        """Return the totals and reset them. A reader process reports these to its server."""
         with self._lock:
             used = [(key, entry) for key, entry in self._entries.items() if entry.calls]
             for key, entry in used:
@@ -213,7 +213,7 @@ class QueryLog:
         return read_seconds, [(number, entry) for (number, _), entry in used]
 
     def merge(self, read_seconds: float, totals: list[tuple[int, TextTotals]]) -> None:
-        """Add what a reader's log has returned from ``drain``."""
+        """Add the totals that a reader process has collected with ``drain``."""
         with self._lock:
             self.read_seconds += read_seconds
             for number, more in totals:

@@ -15,7 +15,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.cypher_dialects import MEMGRAPH, NEO4J
 from rayft.actors.base.formats import appendable
 
-if TYPE_CHECKING:  # flags are read before the engine is loaded
+if TYPE_CHECKING:  # so that parsing the flags does not import the engine
     from rayft.actors.database.databases.directory import DatabaseRecord
 
 __all__ = [
@@ -47,9 +47,9 @@ class QuerySettings:
     bytes_max: int = limits.QUERY_BYTES_MAX
     # Whether Python functions that users register may run in the servers.
     user_functions: bool = False
-    # Where LOAD CSV finds files; empty: nowhere.
+    # The directory from which LOAD CSV reads files. If empty, local files are refused.
     import_directory: str = ""
-    # How old the graph may be that a server shows without asking the leader; 0: any age.
+    # The maximum staleness of a read that a server answers without asking the leader; 0: no limit.
     staleness_seconds_max: float = limits.READ_STALENESS_SECONDS_MAX
     # The consistency level of read transactions that do not name one.
     read_level: str = READ_LEVELS[0]
@@ -57,7 +57,7 @@ class QuerySettings:
     isolation_level: str = ISOLATION_LEVELS[0]
     # A statement that takes at least this long is written to the query log.
     slow_seconds: float = 1.0
-    # The resident memory of a server (``memory_pool.py``); 0: its share of the machine.
+    # The limit on a server's resident memory (``memory_pool.py``); 0: its share of the machine.
     server_bytes_max: int = 0
     # The hosts (host:port) from which LOAD CSV may download, and the size limit of a download.
     import_hosts: tuple[str, ...] = ()
@@ -77,7 +77,7 @@ class QuerySettings:
     disk_bytes_max: int = limits.QUERY_DISK_BYTES_MAX
 
     def is_memgraph(self, dialect: str | None) -> bool:
-        """Whether statements have Memgraph's meaning in a database with this option."""
+        """Whether a database whose ``dialect`` option has this value uses Memgraph's dialect."""
         return (dialect or self.dialect) == MEMGRAPH
 
     def allows_nested(self, record: DatabaseRecord) -> bool:
@@ -94,7 +94,7 @@ class QuerySettings:
         )
 
     def seconds(self, timeout_ms: int) -> float:
-        """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""
+        """A transaction's timeout: the client's ``timeout_ms`` if set, at most ``seconds_max``."""
         return timeout_ms / 1000 if 0 < timeout_ms < 1000 * self.seconds_max else self.seconds_max
 
 

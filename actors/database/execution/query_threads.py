@@ -85,7 +85,7 @@ _current = _ThreadState()
 
 
 def checkpoint() -> None:
-    """In a query thread whose turn is used up, wait for the next one. Elsewhere do nothing.
+    """If the caller is a query thread whose time slice is used up, wait for the next slice.
 
     Raises ``LimitError`` if the task has become long, and there are too many long tasks.
     """
@@ -110,8 +110,8 @@ class QueryThreads:
     """Runs tasks in threads that it starts as needed. Thread-safe.
 
     Args:
-        on_failure: takes the exception of a task, and ends the process.
-        long_max: how many long tasks there may be.
+        on_failure: is called with a task's uncaught exception, and ends the process.
+        long_max: the maximum number of concurrent long tasks.
     """
 
     def __init__(
@@ -141,7 +141,7 @@ class QueryThreads:
         new_thread("turns", self._watch).start()
 
     def stop(self) -> None:
-        """End the thread that watches the turns. Query threads end once they are idle."""
+        """Stop the thread that enforces time slices. Query threads exit once they are idle."""
         with self._lock:
             self._stopped = True
             self._changed.notify()

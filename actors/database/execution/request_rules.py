@@ -24,9 +24,9 @@ __all__ = ["accept", "proceed"]
 
 
 def accept(executor: Executor, gateway: int, request: Any, now: float) -> RequestContext | None:
-    """Attach a request's deadline and open transaction. Returns None if it is fully handled.
+    """Create a request's context, with its deadline and its open transaction.
 
-    Ending a transaction needs no right, and so is done at once.
+    Release, Cancel and Rollback need no privilege, so they are handled here, and None is returned.
     """
     kind, transactions = type(request), executor.transactions
     if kind is Release:

@@ -55,9 +55,9 @@ class ResultCursor:
     Args:
         context: the context of the request that ran the statement.
         index: the log index of the state that the result shows.
-        by_row: runs the same read again, row by row. An error among the first rows then comes
-            behind the rows before it, as later errors do.
-        sent: takes the rows that are sent, in a transaction that may move to a newer state.
+        by_row: reruns the read row by row after an error in its first chunk, so that the client
+            still gets the rows that precede the error.
+        sent: records the rows that are sent, if the transaction may have to be replayed.
     """
 
     def __init__(

@@ -68,7 +68,7 @@ _ADMITTED_MAX = 50_000
 
 
 class _Admitted(NamedTuple):
-    """One state of the users and the directory, and the checks that have passed in it."""
+    """A cache of passed privilege checks, valid for one version of the users and databases."""
 
     users: Users
     directory: DatabaseDirectory | None  # as of the same log index
@@ -274,7 +274,7 @@ class PrivilegeGuard:
         needs = f"{task} needs the role {_least_role(action)}, or another one with {privilege}"
         raise _forbidden(needs, user, users)
 
-    # ----------------------------------------------------------------- questions
+    # --- lookups that do not raise ---------------------------------------------
 
     def restrictions(self, request: Request, database: DatabaseRecord) -> Restrictions | None:
         """The restrictions of a request's user in a graph; None for unrestricted access."""
@@ -289,7 +289,7 @@ class PrivilegeGuard:
         database: DatabaseRecord | None = None,
         name: str = "",
     ) -> bool:
-        """Whether a request's user has a privilege; ``name`` is the user whom it is about."""
+        """Whether a request's user has a privilege; ``name`` is the user it applies to, if any."""
         return _is_cluster(request) or self._allowed(request, database).allows(action, name)
 
     def may_see(self, request: Request, database: DatabaseRecord) -> bool:
@@ -311,7 +311,7 @@ class PrivilegeGuard:
         return self.may(request, _P.ALL_DBMS)
 
     def home_database(self, request: Request) -> str:
-        """The name of the database for a user's requests that name none."""
+        """The name of the database to use for this user's requests that do not specify one."""
         user = self.user(request)
         return DEFAULT_DATABASE if user is None else user.home or DEFAULT_DATABASE
 
@@ -321,7 +321,7 @@ class PrivilegeGuard:
         return "" if user is None else user.name
 
     def identity(self, request: Request) -> str:
-        """The owner identity of a request's user; empty if the request has no user."""
+        """The id that marks a request's user as an object's owner; empty if there is no user."""
         user = self.user(request)
         return "" if user is None else user.identity
 

@@ -1,4 +1,4 @@
-"""SHOW TRANSACTIONS and TERMINATE TRANSACTIONS, as far as one server answers them.
+"""One server's part of SHOW TRANSACTIONS and TERMINATE TRANSACTIONS.
 
 TERMINATE marks a transaction as aborted, and its statement checks the mark at every chunk of rows.
 Only the thread that executes writes knows whether the mark was set before the commit. That thread
@@ -60,7 +60,7 @@ def terminate(
 
 
 def outcome(transaction: OpenTransaction | None) -> str:
-    """The message for a terminated transaction. Only the writes' thread may call this."""
+    """The result message of TERMINATE for a transaction. Call in the state machine's thread."""
     if transaction is None:
         return NOT_FOUND
     return TOO_LATE if transaction.stage in PAST_ABORT else ENDED

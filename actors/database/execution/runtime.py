@@ -1,4 +1,4 @@
-"""The clocks, random numbers and threads that a server's parts use. The simulator has its own."""
+"""A server's clocks, random numbers and threads, bundled so that the simulator can replace them."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ class PartWorkers(Workers, Protocol):
 class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a query thread
     query_load: Callable[[], Load] = Load
-    workers: PartWorkers | None = None  # run the parts of long reads
-    spill_files: SpillFiles | None = None  # take the rows that do not fit in memory
+    workers: PartWorkers | None = None  # run the parts of a parallel read
+    spill_files: SpillFiles | None = None  # hold the rows that do not fit in memory
     clock: Callable[[], float] = server_clock  # monotonic seconds
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries

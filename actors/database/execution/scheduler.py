@@ -1,4 +1,4 @@
-"""Which thread runs a statement. There are two lanes.
+"""Schedules statements on two *lanes*: the server loop if they are small, or the query threads.
 
 The *short lane* belongs to the server loop (``server/mailbox.py``). A request's work there is a
 chain of *phases*, each of which does a bounded amount. All requests that wait take their first
@@ -8,8 +8,8 @@ would not fit.
 
 The *long lane* is the query threads, in which tasks take turns (``query_threads.py``).
 
-Autocommit writes begin in neither, but in the state machine, where other writes wait for them. An
-``InlineTrial`` stops those that take long there, and they move to the long lane
+Autocommit writes start in neither lane, but in the state machine's thread, where they block other
+writes. An ``InlineTrial`` stops those that take long there, and they move to the long lane
 (``long_writes.py``).
 """
 
@@ -39,7 +39,7 @@ _AT_ONCE = 1e-9
 _NO_MUTEX = nullcontext()
 
 Replies = list[tuple[RequestContext, Reply]]
-# The reply, the next phase, or None if the request has been passed on.
+# A phase's result: the reply, the next phase, or None if the request has been passed on.
 Outcome: TypeAlias = "Reply | Phase | None"
 # A phase runs under its transaction's mutex. Its flag says whether it is in the short lane.
 Phase: TypeAlias = Callable[[RequestContext, bool], Outcome]
@@ -51,8 +51,8 @@ class Scheduler:
 
     Args:
         run_short: queues a task in the short lane, whose steps end with ``flush``.
-        runtime: has the query threads.
-        failure: makes the reply for what the work has raised.
+        runtime: provides the query threads.
+        failure: makes the reply for an exception that a phase raises.
     """
 
     def __init__(
@@ -82,11 +82,14 @@ class Scheduler:
             self._run_short(lambda: None)
 
     def long(self, work: Callable[[RequestContext], Reply | None], context: RequestContext) -> None:
-        """Queue work in the long lane that takes no mutex, and has one phase."""
+        """Run ``work`` in a query thread, without the transaction's mutex, and send its reply."""
         self._run_long(partial(self._long, work, context))
 
     def flush(self) -> float:
-        """Run a step of the short lane, and send its replies. This is the lane's ``Finish``."""
+        """Run the waiting requests of the short lane, and send their replies.
+
+        This is the lane's ``Finish`` callback. It returns a positive delay if requests are left.
+        """
         self._is_due, waiting, replies = False, self._waiting, Replies()
         cohort = self._advance(waiting, replies)
         while cohort:
@@ -147,8 +150,8 @@ class InlineTrial:
 
     It raises ``Overran`` on exit if it has stopped the write.
 
-    Processor time decides, so that a small statement does not count as long on a busy server. A
-    step on many rows cannot be stopped half-way, so it is not begun.
+    The limit is mainly on processor time, so that a small statement does not count as long on a
+    busy server. An operation on many rows cannot be interrupted, so the write is stopped before it.
     """
 
     __slots__ = ("_cpu", "_overran", "_runtime", "_since", "_thread", "_transaction")

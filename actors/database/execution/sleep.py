@@ -1,4 +1,4 @@
-"""``apoc.util.sleep``. A server adds it to its engine, which cannot wait by itself."""
+"""The procedure ``apoc.util.sleep``, which the server provides because the engine cannot sleep."""
 
 from __future__ import annotations
 

@@ -39,7 +39,10 @@ _IS_FULL = f"the last {_WRITING_FREE_BYTES >> 20} MiB of the disk are kept for t
 
 
 class SpillFiles:
-    """The engine's ``TemporaryFiles`` in a directory, by default the system's. Thread-safe."""
+    """Creates the engine's spill files in ``directory``, or in the system's temporary directory.
+
+    Implements ``TemporaryFiles``. Thread-safe.
+    """
 
     def __init__(self, directory: Path | None = None) -> None:
         self._directory = directory

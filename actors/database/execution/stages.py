@@ -21,7 +21,7 @@ __all__ = ["ENDED", "MOVES", "PAST_ABORT", "Event", "Stage"]
 
 
 class Stage(IntEnum):
-    """How far a transaction has come."""
+    """The state of a transaction in its life cycle."""
 
     BLOCKED = auto()  # its request waits for a majority, a log index, a lock, or its turn
     RUNNING = auto()

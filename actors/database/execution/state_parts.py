@@ -37,7 +37,7 @@ __all__ = ["PARTS", "DatabaseState", "Holder", "StatePart", "pending_bytes"]
 
 
 class DatabaseState(NamedTuple):
-    """One database at one moment. The last three fields are only needed to tell what is stuck."""
+    """A database's state at one moment. The last three fields serve only to detect stuck work."""
 
     record: DatabaseRecord
     root: Root
@@ -61,10 +61,13 @@ class Holder(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StatePart:
-    """A part of the state. The texts of ``stuck`` omit values, which operators may not see."""
+    """One component of a database's state, such as its graph or its triggers.
+
+    ``stuck`` describes stalled work. Its texts omit data values, which operators may not see.
+    """
 
     name: str
-    fields: tuple[str, ...]  # the attributes that hold it
+    fields: tuple[str, ...]  # the names of the attributes that store this part
     size_bytes: Callable[[DatabaseState], int]
     is_pending_data: bool  # the part counts against ``memoryLimit`` together with the graph
     holders: Callable[[DatabaseState], Iterable[Holder]]
@@ -126,10 +129,10 @@ def _alter(trigger: Trigger) -> str:
 
 
 def _past_holders(state: DatabaseState) -> Iterator[Holder]:
-    """Yield the database's past as a holder of deleted values.
+    """Yield the database's time-travel history as a holder of deleted values.
 
-    An erasure can rewrite a past only if it consists of one period, because several periods share
-    their blocks.
+    An erasure can rewrite a history only if it consists of one period, because several periods
+    share their blocks.
     """
     if (past := state.past) is not None:
         name, start, held = state.record.name, past.periods[0].start, "its earlier states had"
@@ -276,7 +279,7 @@ PARTS: Final = (
         holders=_none,
         stuck=_stuck_expiry,
     ),
-    # The past is trimmed to its ``pastLimit``.
+    # The time-travel history is trimmed to its ``pastLimit``.
     StatePart(
         name="past",
         fields=("pasts",),

@@ -27,15 +27,18 @@ __all__ = ["StatementContext"]
 
 
 class StatementContext(Struct, frozen=True, eq=False):
-    """The context of statements. It holds until users, databases or functions change."""
+    """The user, database and limits with which statements run.
+
+    It stays valid until users, databases or functions change.
+    """
 
     version: int  # the ``PrivilegeGuard.version`` in which it was made
     user: Request  # only the fields that identify the user are set
     database: DatabaseRecord
     engine: Engine  # for that database's dialect and language
-    runtime: Runtime  # has the time of day, and random numbers
+    runtime: Runtime  # provides the wall clock and random numbers
     limits: QueryLimits  # the user's rights, the deadline, the cancellation and the memory
-    staleness_seconds: float = 0.0  # how old its state may be; 0 asks for a linearizable read
+    staleness_seconds: float = 0.0  # the maximum age of the data read; 0 means linearizable
 
     @classmethod
     def unbound(

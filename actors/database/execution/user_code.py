@@ -1,10 +1,10 @@
 """Serializes users' Python functions with their signatures, and loads them on servers.
 
 ``db.register(function)`` makes a registration here: a PackStream map of the function's signature,
-which every server reads, and the function itself as cloudpickle writes it. These bytes are kept in
-the replicated state as they are. They become a function, which can do whatever the server's process
-can, only where the operator has started the server with ``--allow_user_functions``, and only when a
-query calls it for the first time. The way in is the Python handle, never Bolt.
+which every server reads, and the function itself as cloudpickle writes it. These bytes are stored
+unchanged in the replicated state. Unpickled code can do whatever the server's process can, so it is
+unpickled only on servers started with ``--allow_user_functions``, and only when a query first calls
+it. Functions are registered through the Python handle, never through Bolt.
 
 A generator function becomes a procedure, any other a scalar function.
 """

@@ -43,7 +43,7 @@ class _Stopped(BaseException):
 
 
 class _TakenBack(BaseException):
-    """Takes the place of a ``_Stopped`` that may not have arrived yet."""
+    """Raised in a thread to cancel a ``_Stopped`` that may still be pending there."""
 
 
 @dataclass(slots=True, eq=False)
@@ -59,7 +59,7 @@ class Watchdog:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._calls: dict[int, _Watched] = {}  # by thread
+        self._calls: dict[int, _Watched] = {}  # keyed by thread id
         self._begun = threading.Event()
         self._thread: threading.Thread | None = None
 

@@ -12,8 +12,8 @@ No thread waits: each step is a task that queues the next one.
 
 While nothing is committed the statement is refused like any other, and may be sent again.
 Afterwards, its error says how many batches remain committed. If the leadership is lost while a
-batch is on its way, this server says nothing, because it does not know. The gateway asks the next
-leader, which has counted the batches in the log (``outcomes.py``).
+batch is being replicated, this server does not reply, because it does not know the outcome. The
+gateway asks the next leader, which has counted the batches in the log (``outcomes.py``).
 """
 
 from __future__ import annotations
@@ -114,7 +114,7 @@ class BatchedRun:
         elif reply.status is Status.FAILED and not is_redirect(reply):
             error = GraphError(batch.error_parts or reply.body.decode(), code=reply.head.decode())
             self._go_on(partial(statement.failed, error, self._batch_name))
-        elif not statement.batches:  # nothing is done, so the gateway may send all of it again
+        elif not statement.batches:  # nothing is committed, so the gateway may resend the statement
             self._executor.reply(self._context, reply)
         else:
             lost = GraphError(

@@ -119,7 +119,7 @@ class CommandQueue:
                 self._proposed = replica.version
 
     def sweep(self) -> None:
-        """Drop expired branches and past states, unless a command's proposal is pending."""
+        """Drop expired branches and history, unless a command's log entry is still pending."""
         replica, version = self._replica, self._replica.version
         may_propose = self._writer.has_room() and not replica.is_pending(self._proposed)
         self._mover.sweep(may_propose=may_propose)

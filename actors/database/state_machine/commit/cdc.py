@@ -1,4 +1,4 @@
-"""Change data capture on the leader: it records before-images, and applies a followed database.
+"""Change data capture on the leader: records before-images, and applies a standby's input.
 
 While changes are captured, each transaction runs by itself, and not together with others like it.
 So each one has a write set, a user and a time of its own. The before-images of the entities that it
@@ -49,7 +49,7 @@ def capture(
     write_set: WriteSet,
     author: RequestContext,
 ) -> None:
-    """Add the before-images and the metadata of a transaction or a merge to a write set."""
+    """Attach change data capture's before-images and metadata (user, times) to a write set."""
     request, began_at = author.request, author.received
     if (transaction := author.transaction) is not None:
         request, began_at = transaction.request, transaction.began_at
@@ -73,7 +73,7 @@ def capture(
 
 
 def check_not_following(root: Root) -> None:
-    """Raise ``GraphError`` if a database follows another one, and so takes no writes."""
+    """Raise ``GraphError`` if the database is a standby, which accepts no writes from clients."""
     source = root.changes.following
     if source:
         raise GraphError(
@@ -118,7 +118,7 @@ def _check_empty(root: Root, replace: bool) -> None:
 
 
 def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
-    """Decode the followed database's transactions, which must come right after ``since``."""
+    """Decode transactions from a standby's source. ``since`` must be the last change applied."""
     found = []
     if not head.changes.following or identifier(head, head.changes.next - 1) != since:
         raise GraphError(

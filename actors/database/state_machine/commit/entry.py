@@ -35,7 +35,7 @@ def transaction_id(context: RequestContext) -> TransactionId:
 
 @dataclass(slots=True)
 class DraftEntry:
-    """The outcomes of one batch of requests."""
+    """A log entry under construction: the write sets and replies of one batch of requests."""
 
     answers: list[Answer] = field(default_factory=list)
     at_once: Replies = field(default_factory=list)  # replies that do not depend on the entry

@@ -1,4 +1,4 @@
-"""Of the transactions with one idempotency key, at most one is ever executed.
+"""Ensures that at most one transaction with a given idempotency key is ever executed.
 
 A key is looked up among the committed outcomes, the pending proposals, and the entry under
 construction. So each key is decided here, once, in log order, and followers only record the

@@ -74,7 +74,7 @@ class Intake:
         self.replica, self.executor, self.resubmit = replica, executor, resubmit
         self._statements: list[RequestContext] = []  # autocommit statements that have not run yet
         self._locked: dict[RequestContext, KeySet] = {}
-        # After this clock time, each trigger in this batch runs only one firing of its backlog.
+        # After this time, each trigger in this batch executes only one of its queued runs.
         self._backlogs_end = 0.0
 
     def take(self, contexts: list[RequestContext], finished: LongWrite | None) -> None:
@@ -142,7 +142,7 @@ class Intake:
     # ----------------------------------------------------------------- autocommit statements
 
     def _run_statements(self) -> None:
-        """Run the collected statements, in chains where possible and otherwise one by one."""
+        """Run the collected statements: several as one write if possible, or else one by one."""
         contexts, self._statements = self._statements, []
         while some := contexts[:CHAINED_MAX]:
             count = self._chain(some) if len(some) > 1 else 0
@@ -185,7 +185,10 @@ class Intake:
             self._fail(context, error)
 
     def _try(self, context: RequestContext) -> Write:
-        """Run a statement or a firing on the newest graph. Raises ``Overran`` if it takes long."""
+        """Run a statement or a queued trigger run on the newest graph, in this thread.
+
+        Raises ``Overran`` if it takes too long.
+        """
         start, transaction = self.pipeline.newest(), context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.on(Event.RUN)
@@ -318,7 +321,7 @@ class Intake:
     # ----------------------------------------------------------------- triggers
 
     def _work_off(self, context: RequestContext, finished: LongWrite | None) -> None:
-        """Run the due firings of a trigger's backlog, each as a transaction of its own."""
+        """Execute the queued runs of an AFTER COMMIT trigger, each as a transaction of its own."""
         pipeline, firer = self.pipeline, self.long_writes.runner.firer
         clock, has_begun = self.executor.runtime.clock, False
         end = self._backlogs_end = self._backlogs_end or clock() + limits.TRIGGER_BATCH_SECONDS

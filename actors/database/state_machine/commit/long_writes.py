@@ -95,14 +95,17 @@ class WriteAttempt:
             self.fork.catch_up([missed.popleft() for _ in range(len(missed))])
 
     def leave_out_deleted(self, head: Root) -> None:
-        """Take the nodes that were deleted meanwhile out of an algorithm's result."""
+        """Remove from an algorithm's write set the nodes that were deleted while it ran."""
         part = self.part
         if (remaining := without_deleted_nodes(part.write_set, head)) is not part.write_set:
             part.write_set, part.encoded, self.fork = remaining, b"", None
             self.write.parts = () if remaining.empty else (part,)
 
     def in_place_of(self, head: Root) -> Root | None:
-        """Return a root that is ``head`` with this write, or None if the caller must apply it."""
+        """Return ``head`` with this write applied, made from the attempt's fork.
+
+        Returns None if the fork cannot be used. The caller must then apply the write set.
+        """
         self.catch_up()
         return None if self.fork is None else self.fork.in_place_of(head)
 
@@ -134,7 +137,7 @@ class LongWrite:
 class LongWrites:
     """The long writes of a leader, and the writes that they hold up.
 
-    It belongs to the state machine's thread, in which ``submit`` runs a task.
+    Only the state machine's thread may use it. ``submit`` schedules a task in that thread.
     """
 
     def __init__(
@@ -150,7 +153,7 @@ class LongWrites:
         self.runner = runner
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
-        # The request size of each remembered slow statement, by database and plan.
+        # The statements that were slow before: maps (database, plan) to the request's size.
         self._was_long: dict[object, int] = {}
 
     # ----------------------------------------------------------------- which writes are long
@@ -247,7 +250,7 @@ class LongWrites:
     # ----------------------------------------------------------------- running
 
     def start_queued(self) -> None:
-        """Begin the long writes whose turn it is, on the head as it is now."""
+        """Start the queued long writes that may run now, each on a fork of the newest graph."""
         considered: dict[ServerDatabase, list[LongWrite]] = {}
         # The server runs twice as many long writes as one database may, so that one database cannot
         # take all slots.
@@ -309,7 +312,7 @@ class LongWrites:
             return clock() < deadline and not _is_to_stop(write, attempt)
 
         if packer is not None:
-            with suppress(CorruptionError):  # the store has reported it
+            with suppress(CorruptionError):  # the block store has already reported the damage
                 packer.pack(root, goes_on=goes_on)
 
     def _execute(self, write: LongWrite, attempt: WriteAttempt) -> None:
@@ -359,7 +362,7 @@ class LongWrites:
 
     @staticmethod
     def _waits(attempt: WriteAttempt, older: list[LongWrite]) -> Iterator[bool]:
-        """Yield for each older write whether the finished ``attempt`` would disturb it."""
+        """Yield for each older write whether ``attempt`` changes data that this write reads."""
         for write in older:
             if write.attempt is not None:
                 if write.attempt not in attempt.disturbs:

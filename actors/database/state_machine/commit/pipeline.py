@@ -1,16 +1,18 @@
-"""Validates the writes of one log entry, and then gives a database on the leader its next head.
+"""Validates the writes of one log entry, and applies them to the *head*, the leader's graph.
 
 A statement, a transaction, a long write, a merge and the changes of a followed database all hand in
 a ``Write``. The pipeline keeps these invariants:
 
 1. The head changes only in ``finish``, which the caller follows with the entry's proposal. So the
    head equals the committed view plus the proposed entries, and nothing is ever undone here.
-2. Every check that could refuse a write runs before it is *entered*. Followers refuse nothing.
+2. Every check that could refuse a write runs before it is *entered* into the log entry. Followers
+   refuse nothing.
 3. The keys of an entered write are in the conflict log before anybody else can lock them, and every
-   long write has either noted it or begins again.
+   long write has either recorded that write or is restarted.
 
-The small write sets of transactions wait, and are applied together as one write set, as followers
-apply them. Any other write comes with a fork that has it, or gets one here.
+Small write sets of transactions are deferred, and then applied together as one write set, as
+followers apply them. Any other write brings a fork to which it is already applied, or gets one
+here.
 """
 
 from __future__ import annotations
@@ -63,7 +65,10 @@ class BatchLost(BaseException):
 
 
 class CommitPipeline:
-    """Takes the writes of one log entry to one database, in the state machine's thread."""
+    """Validates and applies one log entry's writes to one database.
+
+    Only the state machine's thread may use it.
+    """
 
     def __init__(
         self,
@@ -128,7 +133,7 @@ class CommitPipeline:
         self.base = base
 
     def finish(self) -> None:
-        """Make the newest graph the head."""
+        """Make the graph with all accepted writes the database's head."""
         self.database.head = self.newest()
 
     def commit(self, write: Write) -> None:

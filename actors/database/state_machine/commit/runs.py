@@ -1,8 +1,8 @@
 """Runs a request's statements and triggers to produce its ``Write``.
 
-Each run begins on a root that stays as it is. Generated code writes to an overlay, and yields only
-a write set. Operators and triggers need a graph with their own writes, so they yield a fork, too.
-A run that fails or is stopped leaves nothing to take back.
+A run never modifies the root on which it begins. Generated code writes to an overlay, and yields
+only a write set. Operators and triggers need a graph with their own writes, so they yield a fork,
+too. A run that fails or is stopped leaves nothing to undo.
 
 A small write runs in the state machine's thread under an ``InlineTrial``, and a long one in a query
 thread. They differ only in their ``Supervision``.
@@ -34,7 +34,7 @@ class WriteRunner:
         self.firer = firer
 
     def run(self, context: RequestContext, start: Root, supervision: Supervision) -> Write:
-        """Run an autocommit statement with its triggers, or the oldest firing of a backlog."""
+        """Run an autocommit statement with its triggers, or a trigger's oldest queued run."""
         executor, database, transaction = self._executor, context.database, context.transaction
         assert transaction is not None and context.prepared is not None, "it is prepared"
         if context.trigger:

@@ -1,4 +1,4 @@
-"""Large write sets that go into the log ahead of their transactions, a part at a time.
+"""Replicates a large write set in several parts, ahead of its transaction's log entry.
 
 No write can overtake an entry that is in the log, and a large one takes long to replicate. So while
 other clients write, the leader *stages* the write set of a finished long write: it proposes a part,
@@ -76,7 +76,7 @@ class Staging:
         return attempt.part.encoded is self._encoded and self._offset < len(self._encoded)
 
     def next_part(self) -> StagedPart:
-        """The part to propose now."""
+        """Return the next part of the write set to propose, and advance past it."""
         start = self._offset
         self._offset = min(start + limits.STAGED_PART_BYTES, len(self._encoded))
         return StagedPart(start, memoryview(self._encoded)[start : self._offset])

@@ -1,4 +1,4 @@
-"""The users for whom triggers run, and which runs must wait for one.
+"""Resolves the user as whom a trigger runs, and decides whether a run must wait for that user.
 
 A trigger's owner may be suspended or dropped. A restore brings its users after their triggers. In
 both cases the runs of AFTER COMMIT triggers wait, and the writes go on. A run of SECURITY INVOKER
@@ -50,7 +50,7 @@ class TriggerUsers:
         return Begin(impersonated=user.name)
 
     def has_user(self, identity: str) -> bool:
-        """Whether a user of this cluster, who is not suspended, acts for ``identity``."""
+        """Whether ``identity`` resolves to a user of this cluster who is not suspended."""
         with suppress(GraphError):
             return self.request_of(identity) is not None
         return False

@@ -248,9 +248,9 @@ class Firer:
             return Begin(), error
 
     def _enqueue(self, context: RequestContext, fired: _Fired, root: Root) -> Enqueue | Fail:
-        """Build the change that adds a firing to a trigger's backlog.
+        """Build the change that queues a run of an AFTER COMMIT trigger in its backlog.
 
-        If the backlog is full and waits for a missing user, the firing is discarded as failed.
+        If the backlog is full and waits for a missing user, the run is discarded as failed.
         """
         trigger, database = fired.trigger, context.database
         firing, backlog = self._firing(context, fired), trigger.backlog
@@ -293,7 +293,7 @@ class Firer:
 
     @staticmethod
     def is_due(context: RequestContext, newest: Root) -> bool:
-        """Whether ``newest`` has a committed firing for a request's trigger."""
+        """Whether the request's trigger has a queued run whose transaction has committed."""
         own, committed = (
             root.triggers.by_name.get(context.trigger) for root in (newest, context.database.view())
         )
@@ -304,7 +304,7 @@ class Firer:
     def run_backlog(
         self, context: RequestContext, root: Root, supervision: Supervision
     ) -> WriteSet:
-        """Run the oldest firing of a request's trigger on ``root``, and return what has changed.
+        """Execute the oldest queued run of a request's trigger on ``root``; return its writes.
 
         After a ``GraphError``, the root must be dropped.
         """
@@ -395,7 +395,7 @@ class Firer:
             raise self._failure(context, trigger, error) from None
 
     def backlog_failure(self, context: RequestContext, newest: Root, error: Exception) -> Exception:
-        """Convert an error into a firing's failure. A firing that lacks room stays queued."""
+        """Wrap the error of a queued trigger run. A run that lacks memory or disk stays queued."""
         trigger = newest.triggers.by_name.get(context.trigger)
         if trigger is None or isinstance(error, TriggerFailed):
             return error
@@ -458,7 +458,7 @@ class Firer:
         return True
 
     def note_given_up(self, database: ServerDatabase, write_set: WriteSet) -> None:
-        """Count the firings of a transaction that were discarded because a backlog was full."""
+        """Count a transaction's trigger runs that were discarded because a backlog was full."""
         for change in write_set.triggers:
             if type(change) is Fail:
                 self._show_failure(database, Cause.GAVE_UP, change.name)

@@ -1,4 +1,4 @@
-"""A write as a value: what a request would change. Making one changes nothing that is shared."""
+"""Describes the changes that a request would make, without applying them to any shared state."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ __all__ = ["Write", "WritePart"]
 
 
 class WritePart(Struct):
-    """A write set with its conflict keys, and with its unique keys and bytes if they are known."""
+    """A write set with its conflict keys and, once computed, its unique keys and its encoding."""
 
     write_set: WriteSet
     entities: ConflictKeys
@@ -51,13 +51,15 @@ class Write(Struct):
     own_keys: ConflictKeys | None = None
     # The author's access restrictions to enforce; None if they were enforced as the write ran.
     restrictions: Restrictions | None = None
-    # If False, the long writes that this write disturbs are restarted.
+    # Whether to wait for long writes that read what this write changes. If False, those are
+    # restarted.
     waits_for_long_writes: bool = False
-    # If False, the transactions that hold locks on this write's keys conflict at their COMMIT.
+    # Whether to wait for locks on this write's keys. If False, the locks' holders conflict at
+    # COMMIT.
     waits_for_locks: bool = False
 
     @property
     def is_transaction(self) -> bool:
-        """Whether this is the one write set of a client's transaction, whose rights are checked."""
+        """Whether this is a client transaction's single write set, with rights already checked."""
         is_plain = len(self.parts) == 1 and self.restrictions is None
         return is_plain and self.author is not None and self.author.transaction is not None
