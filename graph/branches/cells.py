@@ -30,7 +30,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Check", "changed_cells", "changed_names", "same_values"]
 
-# Called between pieces of work. It raises an error to stop.
+# A cancellation check, called periodically. It aborts the work by raising an error.
 Check = Callable[[], None]
 
 # The maximum number of values to compare between two heaps, after the blocks that they share.
@@ -168,7 +168,7 @@ def _first_difference(first: Heap, second: Heap) -> int | None:
 
 
 def _are_known_equal(first: CellChunk, second: CellChunk, one_heap: bool) -> bool:
-    """Whether two chunks have equal digests, or equal blocks and patches. Neither is read."""
+    """Whether digests, or stored blocks and patches, prove two chunks equal. No cell is read."""
     if first.digest is not None and first.digest == second.digest:
         return True
     one, other = first.stored, second.stored

@@ -73,7 +73,7 @@ _EXCLUDED: Final = "the parent has created an index or constraint that excludes 
 
 
 class Conflict(NamedTuple):
-    """One thing that stops a merge."""
+    """A conflict that blocks a merge."""
 
     reason: Reason
     of_nodes: bool = False

@@ -35,7 +35,7 @@ def create_relationships(
 def copy_properties(
     data: WriteSet, root: Root, ids: IntArray, new_ids: IntArray, of_nodes: bool
 ) -> None:
-    """Give each of ``new_ids`` the properties of the entity at its place in ``ids``."""
+    """Add steps that copy all properties of each entity ``ids[i]`` to ``new_ids[i]``."""
     put = data.set_node_property if of_nodes else data.set_relationship_property
     for key, rows in root.keys_held(ids, of_nodes=of_nodes):
         put(new_ids[rows], key, values(root, ids[rows], key, of_nodes))

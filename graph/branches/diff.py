@@ -150,7 +150,7 @@ def _entity_diff(
     return EntityDiff(ids[are & ~were], ids[were & ~are], properties, labels)
 
 
-# Reads of a root for nodes and relationships alike.
+# Helpers that read either nodes or relationships from a root, as ``of_nodes`` selects.
 
 
 def pages(ids: IntArray) -> Iterator[IntArray]:
@@ -189,7 +189,7 @@ def same_property(
 
 
 def entities(root: Root, ids: IntArray, of_nodes: bool) -> list[Entity | None]:
-    """Whole entities, with None for those that do not exist."""
+    """Load the nodes or relationships ``ids`` as objects, with None for those that do not exist."""
     mask = alive(root, ids, of_nodes)
     existing: Sequence[Entity] = (
         root.nodes(ids[mask]) if of_nodes else root.relationships(ids[mask])
@@ -199,6 +199,6 @@ def entities(root: Root, ids: IntArray, of_nodes: bool) -> list[Entity | None]:
 
 
 def rules_of(root: Root) -> dict[str, Rule]:
-    """A root's constraints by name, and its indexes except those that constraints own."""
+    """Return a root's constraints and indexes, keyed by name. A constraint hides its own index."""
     indexes: dict[str, Rule] = {index.name: index for index in root.indexes()}
     return indexes | {rule.name: rule for rule in root.constraints()}

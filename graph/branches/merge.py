@@ -139,7 +139,7 @@ def _without(ids: IntArray, others: IntArray) -> IntArray:
 
 
 class _Merger:
-    """Fills a ``BranchMerge``."""
+    """Adds the branch's changes, and the conflicts that they cause, to a ``BranchMerge``."""
 
     def __init__(self, planned: BranchMerge) -> None:
         self._base, self._parent, self._branch = planned.sides
@@ -168,7 +168,7 @@ class _Merger:
         return _union(*found)
 
     def schema(self) -> None:
-        """Drop and create indexes and constraints."""
+        """Merge the branch's changes to indexes and constraints."""
         planned = self._planned
         base, parent, branch = map(rules_of, planned.sides)
         added = [rule for name, rule in parent.items() if rule != base.get(name)]
@@ -245,7 +245,7 @@ class _Merger:
             copies.copy_relationships(data, branch, ids, branch.relationship_ends(ids), winner.ids)
 
     def change(self, changed: EntityDiff, of_nodes: bool, left_out: IntArray) -> None:
-        """Set properties and labels."""
+        """Merge the branch's changes to properties and labels, except for the ids ``left_out``."""
         base, parent, branch, data = self._base, self._parent, self._branch, self._data
         for label, ids in changed.labels.items():
             has = branch.has_label(ids, label)
@@ -279,7 +279,10 @@ class _Merger:
             self._data.delete_nodes(ids)
 
     def _held(self, deleted: IntArray, of_nodes: bool) -> IntArray:
-        """Return the entities deleted in the branch but changed in the parent, as conflicts."""
+        """Return the entities that the branch has deleted and the parent has changed.
+
+        They are recorded as conflicts, unless one side was chosen to win.
+        """
         changed = _union(*(self._changed_in_parent(ids, of_nodes) for ids in pages(deleted)))
         self._conflicts(Reason.DELETED_IN_BRANCH, changed, of_nodes)
         return changed
@@ -307,7 +310,7 @@ class _Merger:
 
 
 def _excludes(rule: Rule, new: Rule | None) -> bool:
-    """Whether one graph cannot have both rules, such as two types for one property."""
+    """Whether two indexes or constraints are incompatible, such as two types for one property."""
     if new is None or not _are_related(rule, new):
         return False
     if replace(rule, name=new.name) == new:

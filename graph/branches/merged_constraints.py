@@ -78,7 +78,7 @@ def check_constraints(planned: BranchMerge) -> None:
 
 
 def _violations(planned: BranchMerge, merged: Root) -> Iterator[Conflict]:
-    """Yield the violations that the merge's user sees."""
+    """Yield the constraint violations in ``merged`` that are visible to the merging user."""
     keys = {key for rule, _ in planned.constraints for key in rule.properties}
     diffs: dict[int, Diff] = {}
     for rule, side in planned.constraints:
@@ -174,12 +174,15 @@ def _shared_keys(
 
 
 class _Resolution:
-    """Builds the write set that resolves duplicates in ``merged``, one for each entity at most."""
+    """Builds a write set that resolves duplicate unique keys in ``merged``.
+
+    Each entity takes part in at most one resolution per write set.
+    """
 
     def __init__(self, planned: BranchMerge, winner: Winner, merged: Root) -> None:
         self._planned, self._winner, self._merged = planned, winner, merged
         self._values: dict[tuple[bool, str], dict[int, Any]] = {}
-        self._labels: dict[tuple[bool, str], list[int]] = {}  # nodes, by (whether to add, label)
+        self._labels: dict[tuple[bool, str], list[int]] = {}  # (whether to add, label) -> node ids
         self._folded: dict[int, int] = {}  # maps each removed duplicate to its surviving node
         self._deleted: list[int] = []  # the relationships to delete
 

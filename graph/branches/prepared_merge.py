@@ -26,7 +26,10 @@ __all__ = ["PreparedMerge"]
 
 @dataclass(slots=True)
 class PreparedMerge:
-    """The write sets of a merge into ``start``. ``merged`` is the result, on a fork."""
+    """A merge that was planned against the parent's state ``start``.
+
+    ``merged``, if given, is a fork of ``start`` with ``write_sets`` applied.
+    """
 
     start: Root
     write_sets: list[WriteSet]

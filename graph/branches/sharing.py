@@ -115,7 +115,7 @@ def _array_bytes(old: Chunked | None, new: Chunked) -> int:
 
 
 def _is_copy(array: object) -> bool:
-    """Whether an array lies in a buffer of its own, and not in a flat form that roots share."""
+    """Whether an array has a private buffer, rather than being a view of a shared flat copy."""
     return isinstance(getattr(array, "base", None), memoryview | bytearray)
 
 

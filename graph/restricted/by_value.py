@@ -34,10 +34,10 @@ _UNKNOWN, _REFUSED, _ALLOWED = 0, 1, 2
 
 
 class ValueJudge:
-    """Evaluates and caches one access rule for nodes or relationships, until a root changes.
+    """Evaluates one access rule for nodes or relationships, and caches the results.
 
-    Labels and values are those of ``judged``. Types come from ``root``, which also has the
-    relationships that the transaction has created.
+    It must be discarded when either root changes. Labels and values are read from ``judged``. Types
+    come from ``root``, which also has the relationships that the transaction has created.
     """
 
     def __init__(self, rule: AccessRule, of_nodes: bool, judged: Root, root: Root) -> None:
@@ -142,7 +142,7 @@ class ValueJudge:
 def _memoized(
     verdicts: _Verdicts, keys: IntArray, evaluate: Callable[[IntArray], BoolArray]
 ) -> BoolArray:
-    """Look keys up in a table of verdicts, and enter those that it lacks."""
+    """Return a mask of the allowed ``keys``, evaluating only those not cached in ``verdicts``."""
     found = verdicts.take(keys)
     if (known := np.count_nonzero(found)) < len(found):
         rows = np.flatnonzero(found == _UNKNOWN) if known else slice(None)

@@ -44,7 +44,7 @@ def counts_of(root: GraphReads) -> Root:
 
 
 class _ViewEstimates:
-    """The counts of a view, from samples. The view keeps them until it is changed."""
+    """Estimates the counts of a restricted view by sampling. The view caches them until a write."""
 
     __slots__ = ("_root", "_view")
 
@@ -72,7 +72,7 @@ class _ViewEstimates:
         return self._entries(index)[1]
 
     def _entries(self, index: IndexInfo) -> tuple[int, int]:
-        """The number of an index's entries, and of its distinct keys."""
+        """Estimate the number of an index's visible entries, and of their distinct keys."""
         kept = self._view._counts
         if ("entries", index.name) not in kept:
             kept["entries", index.name] = self._sampled_entries(index)

@@ -121,7 +121,7 @@ class RestrictedReads(CheckedWrites):
         return count
 
     def _label_counts(self) -> Counter[str]:
-        """How many visible nodes have each label, by one scan."""
+        """Count the visible nodes of every label in a single scan, and cache the result."""
         if "labels" not in self._counts:
             found = Counter[str]()
             for ids in pages(partial(self.scan_nodes, None)):
@@ -134,7 +134,10 @@ class RestrictedReads(CheckedWrites):
         return counts
 
     def _type_counts(self, type: str | None) -> tuple[int, int]:
-        """How many relationships (of a type) are visible, and how many ends they have."""
+        """Count the visible relationships of ``type`` (None: all types), and their endpoints.
+
+        A self-loop has one endpoint, and any other relationship has two.
+        """
         root, visible = self._root, self._visible
         if visible.hides_nodes() or visible.splits_types():
             if "types" not in self._counts:

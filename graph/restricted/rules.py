@@ -78,7 +78,7 @@ class ReadRules:
 
 
 def _implies(first: AccessRule, second: AccessRule) -> bool:
-    """Whether ``second`` allows all that ``first`` does."""
+    """Whether everything that the rule ``first`` allows is also allowed by ``second``."""
     if not _has_denials_of(first, second):
         return False
     return second.granted is None or all(
@@ -92,5 +92,5 @@ def _has_denials_of(first: AccessRule, second: AccessRule) -> bool:
 
 @lru_cache(maxsize=1_024)
 def read_rules(restrictions: Restrictions) -> ReadRules:
-    """The ``ReadRules`` of some restrictions, which all their transactions share."""
+    """Return the ``ReadRules`` for ``restrictions``, cached across transactions."""
     return ReadRules(restrictions)

@@ -81,7 +81,7 @@ class _VisibleReader(FulltextReader):
 
 
 class _VisibleField(Field):
-    """The postings of one property in the entities for which ``shown`` holds."""
+    """The postings of one indexed property, filtered by the visibility test ``shown``."""
 
     def __init__(self, parts: Parts, place: int, shown: Callable[[IntArray], BoolArray]) -> None:
         super().__init__(parts, place)
@@ -90,7 +90,7 @@ class _VisibleField(Field):
         self.documents, self.total = self._sizes() if parts else (0, 0)
 
     def _sizes(self) -> tuple[int, int]:
-        """The number of visible documents that have the property, and of their terms."""
+        """Estimate the number of visible documents with this property, and their total length."""
         count = sum([part.segment.size for part in self._parts])
         step = max(sum([part.size for part in self._parts]) // _SAMPLE_ROWS, 1)
         while True:

@@ -74,7 +74,7 @@ class Visibility:
 
     @property
     def follows_labels(self) -> bool:
-        """Whether the nodes' present labels and values alone say which of them are visible."""
+        """Whether node visibility depends only on the nodes' current labels and values."""
         return self._original is None and (True, None) not in self._own
 
     @property
@@ -251,7 +251,7 @@ class Visibility:
         return self._or_own_test(test, of_nodes, key)
 
     def value_test(self, keys: tuple[str, ...], of_nodes: bool) -> Test:
-        """Like ``node_test``, for an entity and all these properties of it."""
+        """Return a predicate that tests whether an entity and all its ``keys`` are visible."""
         test = self.node_test() if of_nodes else self.relationship_test()
         for key in keys:
             if (shown := self.key_test(key, of_nodes)) is not None:

@@ -38,7 +38,10 @@ _CREATION_FAILED = "Neo.DatabaseError.Schema.ConstraintCreationFailed"
 
 
 def forbidden(what: str, privilege: str) -> GraphError:
-    """The error for a write that the user may not make. ``what`` begins a sentence."""
+    """Build the error for a write that lacks ``privilege``.
+
+    ``what`` names the write, and begins the message: for example, "Deleting a node".
+    """
     return GraphError(
         ErrorText(
             f"{what} is not allowed: the privilege {privilege} is missing or denied.",
@@ -49,7 +52,7 @@ def forbidden(what: str, privilege: str) -> GraphError:
 
 
 class _WriteStep(NamedTuple):
-    """A step of a write set, in one form for single entities and for columns."""
+    """A step of a write set, normalised so that single and bulk writes are checked alike."""
 
     action: GraphAction
     of_nodes: bool
@@ -108,7 +111,7 @@ _CHANGES: dict[type, Callable[[Any], _WriteStep]] = {
 
 
 class CheckedWrites:
-    """The methods that change a root, for a user with restrictions. One transaction uses it."""
+    """Wraps a root for one transaction, and checks each write against the user's privileges."""
 
     __slots__ = ("_counts", "_restrictions", "_root", "_visible")
 
@@ -310,7 +313,7 @@ class CheckedWrites:
                 visible.note_own(change.ids, of_nodes, key)
 
     def _without_hidden(self, error: ConstraintError) -> ConstraintError:
-        """The error of a constraint, without ids and values that are hidden from the user."""
+        """Redact a constraint error, so that it shows no ids or values hidden from the user."""
         if not self._restrictions.hides:
             return error
         if error.code == _CREATION_FAILED:
@@ -351,7 +354,7 @@ class CheckedWrites:
 
 
 def _removed(ids: IntArray, values: Any) -> IntArray:
-    """The distinct ids whose last value is null."""
+    """Return the distinct ids whose property is removed: the last value assigned is null."""
     if not isinstance(values, Vector):
         return ids if values is None else _NO_IDS
     null = values.null_mask()

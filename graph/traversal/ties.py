@@ -38,7 +38,7 @@ _THIN = 32
 
 
 class ShortestSteps:
-    """The steps from each level of a breadth-first tree to the next."""
+    """The shortest-path DAG: all edges from each level of a breadth-first tree to the next."""
 
     def __init__(self, network: Network, tree: SearchTree) -> None:
         self._budget, self._held = network.budget, HeldMemory(network.budget)
@@ -53,7 +53,7 @@ class ShortestSteps:
         self._nodes, self._relationships, self._before = there[order], ids[order], here[order]
 
     def edges(self) -> Edges:
-        """All steps: the nodes that they leave, their relationships, and the nodes they reach."""
+        """Return all edges as arrays of (sources, relationships, targets)."""
         return self._before, self._relationships, self._nodes
 
     def back(self, walks: Walks, depth: int) -> Iterator[Walks]:
@@ -82,7 +82,10 @@ class ShortestSteps:
 
 
 class _Halves(NamedTuple):
-    """The shortest steps from a source, and backwards from a target, to the nodes ``meeting``."""
+    """The result of a bidirectional search: two shortest-path DAGs and the nodes where they meet.
+
+    ``first`` leads forwards from the source, and ``second`` backwards from the target.
+    """
 
     first: ShortestSteps
     meeting: IntArray
@@ -92,7 +95,7 @@ class _Halves(NamedTuple):
 def all_between(
     network: Network, source: int, target: int, minimum: int, maximum: int | None
 ) -> Iterator[Walks]:
-    """All shortest paths between two different nodes, if their length is allowed."""
+    """Yield all shortest paths between two different nodes, if their length is within bounds."""
     if (halves := _halves(network, source, target, maximum)) is None:
         return
     first, meeting, second = halves
@@ -102,7 +105,7 @@ def all_between(
 
 
 def shortest_subgraph(network: Network, source: int, target: int, maximum: int | None) -> Subgraph:
-    """An acyclic subgraph whose paths from ``source`` to another node are the shortest ones."""
+    """Return the acyclic subgraph of all shortest paths between two different nodes."""
     ends = np.array([source, target])
     if (halves := _halves(network, source, target, maximum)) is None:
         return Subgraph.of_steps(NO_IDS, NO_IDS, NO_IDS, ends)
@@ -142,7 +145,7 @@ def _from_source(network: Network, source: int, target: int, maximum: int | None
 def all_cheapest(
     network: Network, origin: int, tree: SearchTree, places: IntArray, maximum: int | None
 ) -> Iterator[tuple[Walks, FloatArray]]:
-    """All cheapest paths without a repeated node to some ``places`` of a tree, with their costs.
+    """Yield all cheapest simple paths from ``origin`` to ``tree.nodes[places]``, with their costs.
 
     If ``maximum`` is set, ``tree`` must come from ``Relaxation.labels`` of a search ``by_length``.
     """
@@ -187,7 +190,7 @@ class _LeastCosts:
         self._keys, self._costs = keys[order], tree.costs[order]
 
     def of(self, nodes: IntArray, steps_max: int | None) -> FloatArray:
-        """The costs of some nodes; infinite where no path is known."""
+        """The least cost of reaching each node within ``steps_max`` steps; infinite if unknown."""
         firsts = self._nodes.searchsorted(nodes) * self._width
         depth = self._width - 1 if steps_max is None else min(steps_max, self._width - 1)
         places = self._keys.searchsorted(firsts + depth, "right") - 1

@@ -1,6 +1,6 @@
-"""The result of a search: a tree of the steps by which it reached each node.
+"""The result of a search: a tree of the edges by which each node was reached.
 
-Most readers want only the nodes, so the steps are worked out when somebody asks for a path.
+Most callers need only the nodes, so the edges are computed lazily when a path is requested.
 """
 
 from __future__ import annotations
@@ -17,20 +17,20 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["ParentLinks", "PathArrays", "SearchTree", "lineage"]
 
-# Up to this many paths are followed one by one, in plain Python.
+# Up to this number of paths are reconstructed one by one in plain Python, rather than with arrays.
 _FEW_PATHS = 24
 _PLACE_BYTES, _PATH_STEP_BYTES = 32, 48
 
 
 class PathArrays(NamedTuple):
-    """Paths stored end to end, each with its node ids and one relationship id fewer."""
+    """Many paths, concatenated into one array of node ids and one of relationship ids."""
 
     ends: IntArray  # the offset in ``nodes`` at which each path ends
     nodes: IntArray
     relationships: IntArray
 
     def references(self, start: int, stop: int) -> list[PathRef]:
-        """The paths numbered ``start`` to ``stop``, of which there is at least one, as objects."""
+        """Return the paths in ``range(start, stop)`` as objects. The range must not be empty."""
         first = self.ends.item(start - 1) if start else 0
         ends = self.ends[start:stop].tolist()
         nodes = self.nodes[first : ends[-1]].tolist()
@@ -54,9 +54,10 @@ class ParentLinks(NamedTuple):
 
 
 class SearchTree:
-    """The ``nodes`` that a search has reached. A *place* is an index into them.
+    """The ``nodes`` that a search has reached, with their parent links, depths and costs.
 
-    ``route`` gives the nodes and relationships on the way to one place, faster than ``links`` can.
+    A *place* is an index into ``nodes``. The optional function ``route`` returns the nodes and
+    relationships of the path to one place, which is faster than following ``links``.
     """
 
     __slots__ = ("_budget", "_costs", "_depths", "_held", "_links", "_route", "nodes")
@@ -84,12 +85,12 @@ class SearchTree:
 
     @property
     def costs(self) -> FloatArray:
-        """The weight of the path to each place."""
+        """The cost of the path to each node; its depth if the search has no weights."""
         return self.depths.astype(np.float64) if self._costs is None else self._costs
 
     @property
     def depths(self) -> IntArray:
-        """The number of steps to each place. If unknown, it is computed by pointer doubling."""
+        """The depth of each node. If the search gave none, pointer doubling computes them."""
         if callable(self._depths):
             self._depths = self._depths()
         elif self._depths is None:
@@ -108,7 +109,7 @@ class SearchTree:
         return np.flatnonzero(self.nodes == node)
 
     def in_ids(self, subgraph: Subgraph) -> SearchTree:
-        """Translate a tree of a subgraph's positions and entries into ids."""
+        """Return this tree with the node and edge indexes of ``subgraph`` replaced by real ids."""
         given, given_route = self._links, self._route
 
         def links() -> ParentLinks:
@@ -149,14 +150,14 @@ class SearchTree:
         return along, ends
 
     def paths(self, places: IntArray) -> PathArrays:
-        """The path from a start to each of ``places``."""
+        """Return the path from a start node to each of ``nodes[places]``."""
         if len(places) == 1 and self._route is not None:
             nodes, relationships = self._route(places.item())
             return PathArrays(np.array([len(nodes)]), nodes, relationships)
         return self.paths_along(*self.lineages(places))
 
     def paths_along(self, along: IntArray, ends: IntArray) -> PathArrays:
-        """The paths for the result of ``lineages``."""
+        """Convert the node indexes from ``lineages`` into paths of node and relationship ids."""
         parents, relationships_at = self.links
         steps = along[parents.take(along) >= 0]
         return PathArrays(ends, self.nodes.take(along), relationships_at(steps))
@@ -168,7 +169,9 @@ class SearchTree:
 
 
 def lineage(parents: memoryview, last: int, budget: SearchBudget) -> IntArray:
-    """The indexes from a root, whose parent is negative, down to ``last``."""
+    """Return the node indexes on the path from the root to ``last``. A root's parent is
+    negative.
+    """
     budget.check()
     line = []
     while last >= 0:

@@ -93,7 +93,7 @@ def unfolded(paths: PathSet, apart: Sequence[Fold] = ()) -> StateGraph:
 
 
 def _of_nodes(paths: PathSet) -> StateGraph:
-    """A state for each node. This graph may have cycles."""
+    """Build the state graph with one state for each node. It may have cycles."""
     subgraph, count = paths.subgraph, len(paths.subgraph.nodes)
     heads = subgraph.targets.astype(np.int64)
     moves = Moves(count, subgraph.sources(), heads, np.arange(len(heads)))

@@ -1,7 +1,8 @@
 """A vectorized form of ``propagation.py``, for wide graphs whose values have one numeric type.
 
-A *wave* has the moves from all states whose own values are complete (Kahn 1962). Values are floats
-here, with NaN for none. So integers are accepted only while floats hold them exactly.
+A *wave* is a batch of edges: all that leave the states whose values are final (Kahn 1962). Values
+are computed as floats, with NaN for a missing one. So integers are accepted only while floats
+represent them exactly.
 """
 
 from __future__ import annotations
@@ -23,7 +24,10 @@ _WAVE_MOVES_MIN, _SMALL_WAVES = 128, 8
 
 
 def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:
-    """The moves in waves; None if the graph is so narrow that plain Python is faster."""
+    """Split the edges into batches (waves) in topological order, for vectorized propagation.
+
+    Returns None if the batches would be so small that plain Python is faster.
+    """
     moves = graph.moves
     if len(moves.heads) < _SMALL_WAVES * _WAVE_MOVES_MIN:
         return None

@@ -36,11 +36,14 @@ _STEP_BYTES = 400
 
 class _CandidatePath(NamedTuple):
     nodes: list[int]
-    steps: list[int]  # entries of the subgraph
+    steps: list[int]  # edge indexes in the subgraph
 
 
 class _Deviation(NamedTuple):
-    """The paths that follow ``path`` for ``length`` steps, and then take no ``banned`` step."""
+    """A branch of Yen's algorithm: a set of paths with a common prefix.
+
+    They follow ``path`` for ``length`` edges, and their next edge is not in ``banned``.
+    """
 
     path: _CandidatePath
     length: int
@@ -68,7 +71,7 @@ def cheapest_simple_paths(
 
 
 class _YenSearch:
-    """The paths to one target, in the order of their costs."""
+    """Enumerates the simple paths to one target, cheapest first."""
 
     def __init__(self, network: SubgraphNetwork, target: int) -> None:
         self._subgraph = subgraph = network.subgraph
@@ -169,7 +172,7 @@ class _YenSearch:
             step = low + int(np.where(leads_on, self._weights[low:high], np.inf).argmin())
 
     def _tree_without(self, nodes: list[int]) -> _ShortestPathTree:
-        """Search backwards from the target, through all nodes but these."""
+        """Compute the shortest-path tree to the target, avoiding ``nodes``."""
         network, size = self._against, len(self._subgraph.nodes)
         if nodes:
             is_open = np.ones(size, dtype=np.bool_)

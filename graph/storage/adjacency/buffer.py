@@ -24,7 +24,7 @@ _NO_GROUP = AdjacencyGroup(None)
 
 
 class _BufferedBatch(NamedTuple):
-    pieces: dict[int, bytes]  # by group: entries as ``AdjacencyGroup.append`` takes them
+    pieces: dict[int, bytes]  # group number -> encoded entries for ``AdjacencyGroup.append``
     groups: dict[int, AdjacencyGroup]  # cache of the groups requested while this was the last batch
 
 

@@ -69,7 +69,7 @@ class FlatAdjacency:
         self._positions, self._starts, self._stops = positions, bounds[:-1], bounds[1:]
         self._relationships, self._neighbours = relationships, neighbours
         self._marks = np.zeros(len(counts), dtype=np.bool_)
-        self.longest = int(counts.max())  # how many entries a node has at most
+        self.longest = int(counts.max())  # the maximum degree
 
     def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
         """Return the start position and the number of entries of each node."""
@@ -105,7 +105,7 @@ class FlatAdjacency:
 
 
 class FlatCopy:
-    """Holds flat lists until the cache drops them."""
+    """A cache entry for flat adjacency lists. ``lists`` becomes None when it is evicted."""
 
     __slots__ = ("__weakref__", "lists")
 

@@ -36,10 +36,10 @@ __all__ = ["Stretches"]
 
 
 class Stretches:
-    """Locates the ranges of entries that the nodes ``ids`` (not empty) have of given types.
+    """Locates the ranges of adjacency entries (*stretches*) of the nodes ``ids``, for ``types``.
 
-    ``inexact`` marks the rows whose stretches may also have dead entries or those of other types.
-    Raises ``CorruptionError`` for a damaged block.
+    ``ids`` must not be empty. ``inexact`` marks the rows whose ranges may include deleted
+    relationships or other types. Raises ``CorruptionError`` for a damaged block.
     """
 
     def __init__(
@@ -99,14 +99,14 @@ class Stretches:
         return np.concatenate(rows), low, high - low, lengths.cumsum() - lengths
 
     def counts(self) -> IntArray:
-        """The number of entries in the stretches of each row."""
+        """The number of adjacency entries of each input node; an upper bound where ``inexact``."""
         if not self._found:
             return np.zeros(len(self._marked), dtype=np.int64)
         rows, _, counts, _ = self._joined()
         return np.bincount(rows, counts, len(self._marked)).astype(np.int64)
 
     def edges(self, table: RelationshipTable) -> Edges:
-        """The live entries, ordered by row, type and relationship."""
+        """Return the edges that are not deleted, sorted by input row, type and relationship id."""
         if not self._found:
             return NO_EDGES
         rows, starts, counts, firsts = self._joined()

@@ -68,7 +68,7 @@ class _Joined:
 
 
 class AdjacencyGroup:
-    """The entries of 4,096 nodes: ``runs``, and ``latest_count`` newer ones.
+    """The adjacency entries of 4,096 nodes: immutable ``runs``, and recent entries in ``latest``.
 
     Of its ``size`` entries, ``dead`` have a deleted relationship. ``nodes_with_dead`` has a bit for
     each node that may have such an entry.
@@ -96,12 +96,12 @@ class AdjacencyGroup:
     def __init__(self, epoch: Epoch | None, runs: tuple[AdjacencyRun, ...] = ()) -> None:
         self.epoch = epoch
         self.runs = runs
-        self.latest: dict[int, tuple[Entry, ...]] = {}  # by node
+        self.latest: dict[int, tuple[Entry, ...]] = {}  # keyed by the node's offset in the group
         self.size = sum([run.size for run in runs])
         self.latest_count = self.dead = self.nodes_with_dead = 0
         self.patch: bytes | None = None
         self.legacy: Any = None
-        self._newest: Entries | None = None  # the latest entries, ordered
+        self._newest: Entries | None = None  # cache for ``latest_entries``
         self._joined: _Joined | None = None
 
     def copy(self, epoch: Epoch | None) -> AdjacencyGroup:
@@ -123,14 +123,14 @@ class AdjacencyGroup:
         return latest
 
     def latest_table(self) -> IntArray:
-        """The latest entries, as rows of keys, relationships and neighbours."""
+        """Return ``latest`` as a matrix with three rows: keys, relationships and neighbours."""
         if self.patch is not None:
             return np.frombuffer(self.patch, np.int64, 3 * self.latest_count).reshape(3, -1)
         numbers = [n for entries in self.latest.values() for entry in entries for n in entry]
         return np.array(numbers, dtype=np.int64).reshape(-1, 3).T
 
     def latest_entries(self) -> Entries:
-        """The latest entries, ordered."""
+        """Return the entries that are in no run yet, sorted by key and relationship."""
         entries = self._newest
         if entries is None:
             table = self.latest_table()
@@ -162,7 +162,10 @@ class AdjacencyGroup:
         self.size += len(entries) // ENTRY_BYTES
 
     def _fold(self, added: bytes, table: RelationshipTable | None) -> None:
-        """Move the latest entries and ``added`` into the tail, and merge that if it is full."""
+        """Flush ``latest`` and ``added`` into the short last run (the *tail*).
+
+        If the tail overflows, it is merged with older runs of similar size.
+        """
         if self.latest_count:
             added += self.latest_table().T.tobytes()
         runs, size, older = list(self.runs), len(added) // ENTRY_BYTES, None
@@ -209,7 +212,7 @@ class AdjacencyGroup:
     # reads
 
     def marked_nodes(self) -> BoolArray:
-        """For each node, whether ``nodes_with_dead`` has its bit."""
+        """Return a mask of the nodes that may have entries of deleted relationships."""
         bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
         return np.unpackbits(bits, bitorder="little").view(np.bool_)
 
@@ -224,7 +227,7 @@ class AdjacencyGroup:
         return taken(entries, kept)
 
     def entries(self, types: Selection, table: RelationshipTable) -> Entries:
-        """The group's live entries of some types, ordered."""
+        """Return the group's sorted entries of ``types``, without deleted relationships."""
         parts = [run.arrays().entries for run in self.runs]
         if self.latest_count:
             parts.append(self.latest_entries())

@@ -1,8 +1,8 @@
 """The adjacency lists of all nodes in one direction, of all types.
 
-A read takes one of three ways, which give the same entries in the same order: by row, type and
-relationship. A few nodes are read in plain Python, many from the runs of their groups
-(``gather.py``), and those whose types are read often from a flat copy (``flat.py``).
+There are three read paths, which return the same entries in the same order: by row, type and
+relationship. A few nodes are read in plain Python. Many nodes are read from the runs of their
+groups (``gather.py``). Frequently read types are served from a flat copy (``flat.py``).
 
 A copy is made when reads without it have cost as much as making it. Like renting skis until the
 rent equals the price, this costs at most about twice what the best schedule would.
@@ -51,15 +51,16 @@ __all__ = ["LISTED_MAX", "Adjacency", "Incident", "merged_rows"]
 
 Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids, neighbour ids
 
-# Up to ``_FEW_ENTRIES`` new entries of one group are added one by one, which keeps the older ones
-# shared. That is too slow for a batch of ``_BULK_ENTRIES`` that is spread over the groups of a
-# large graph.
+# A group that gets at most ``_FEW_ENTRIES`` new entries adds them one by one, so its older entries
+# stay shared. Batches of ``_BULK_ENTRIES`` or more never do that: it is too slow when they are
+# spread over the groups of a large graph.
 _FEW_ENTRIES = 6
 _BULK_ENTRIES = 512
 # A bulk batch goes to the write buffer if it touches at least ``_BUFFERED_GROUPS_MIN`` groups, and
 # averages fewer than ``_BUFFERED_ENTRIES_MAX`` entries per group.
 _BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
-# If a node has more entries than this in a run, reads return views: the caller may stop early.
+# If a node has more entries than this in a run, reads return memory views instead of copying them
+# into lists, because the caller may stop early.
 LISTED_MAX = 256
 # *Debt* is the read work that a flat copy would have saved. Its unit is the time that an expansion
 # spends on one run. These constants give the work that equals one unit: nodes read one by one,
@@ -78,7 +79,7 @@ _NOT_INCIDENT: Incident = ((), ())
 
 
 class Adjacency:
-    """The lists of one direction, copied on write by group.
+    """The adjacency lists of one direction. Each group of nodes is copied on write.
 
     ``table`` is the calling root's relationship table, which a write must have updated first.
     Methods take the ids of nodes. The groups are laid out by their slots under ``packing``.
@@ -91,10 +92,11 @@ class Adjacency:
         self.packing = NO_PACKS
         # This may also be a lazily loaded mapping from ``stored/parts.py``.
         self.groups: dict[int, AdjacencyGroup] | PartMap[AdjacencyGroup] | BufferedGroups = {}
-        # The flat copies by types, each with a flag that is True if the copy is up to date for this
-        # adjacency. Its stale marks then come from other forks, and can be ignored.
+        # Maps a selection of types to (flat copy, whether it is up to date for this adjacency). An
+        # up-to-date copy has stale marks only from other forks, and they can be ignored.
         self._copies: dict[Selection, tuple[GroupsCopy, bool]] = {}
-        # By types: the read work that a flat copy would have saved. All forks share the counters.
+        # For each selection of types, the read work that a flat copy would have saved. All forks
+        # share these counters.
         self._debts: dict[Selection, int] = {}
 
     def copy(self, epoch: Epoch) -> Adjacency:
@@ -127,7 +129,7 @@ class Adjacency:
     def add_one(
         self, table: RelationshipTable, number: int, node: int, relationship: int, neighbour: int
     ) -> None:
-        """Add an entry for a relationship of the type ``number``."""
+        """Add one relationship to the adjacency list of ``node``. ``number`` is its type id."""
         if self._copies:
             self._mark(node, number)
         if node < self.packing.stop:
@@ -168,7 +170,9 @@ class Adjacency:
         self.groups = buffered.copy() if buffered.is_full else buffered
 
     def remove(self, table: RelationshipTable, numbers: IntArray, nodes: IntArray) -> None:
-        """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
+        """Record the deletion of one relationship for each element of ``nodes``, which may
+        repeat.
+        """
         if self._copies:
             self._mark(nodes, numbers)
         nodes = self.packing.slots(nodes)
@@ -176,7 +180,7 @@ class Adjacency:
             self._count_deleted(table, number, count, node_bits(local))
 
     def remove_one(self, table: RelationshipTable, number: int, node: int) -> None:
-        """Count one deleted entry of a node."""
+        """Record the deletion of one relationship of ``node``. ``number`` is its type id."""
         if self._copies:
             self._mark(node, number)
         if node < self.packing.stop:
@@ -288,7 +292,7 @@ class Adjacency:
         return relationships.data, neighbours.data
 
     def selected(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
-        """The same as ``of_type``, for any number of types."""
+        """Return a node's relationships and neighbours for ``types`` (None: all types)."""
         if types is None:
             return self._of_any_type(table, node)
         if len(types) == 1:
@@ -306,7 +310,7 @@ class Adjacency:
         return relationships, neighbours
 
     def degree(self, table: RelationshipTable, types: Selection, node: int) -> int:
-        """The number of live entries of one node."""
+        """The number of a node's relationships of ``types`` in this direction."""
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
         if group is not None and group.dead and group.nodes_with_dead >> (slot & CHUNK_MASK) & 1:
@@ -314,7 +318,7 @@ class Adjacency:
         return self.entry_count(types, node)
 
     def entry_count(self, types: Selection, node: int) -> int:
-        """The number of entries of one node, dead ones included: an upper bound of its degree."""
+        """An upper bound of a node's degree, which may still count deleted relationships."""
         slot = self.packing.slot(node) if node < self.packing.stop else node
         group = self.groups.get(slot >> CHUNK_BITS)
         if group is None:
@@ -335,7 +339,7 @@ class Adjacency:
                 total += types is None or key - first in types
         return total
 
-    # reads of many nodes; ``count`` is the number of relationships that have the types
+    # Bulk reads. ``count`` is the total number of relationships of ``types`` in the graph.
 
     def flat(self, types: Selection) -> FlatAdjacency | None:
         """The flat copy of some types; None if there is none, or it is outdated."""
@@ -356,7 +360,9 @@ class Adjacency:
     def expand(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> Edges:
-        """The live entries of the nodes ``ids`` (not empty)."""
+        """Return (rows, relationships, neighbours) for the nodes ``ids``, which must not be
+        empty.
+        """
         lists, outdated = self._copied(types, ids)
         if lists is not None and outdated is None:
             return lists.expand(ids)
@@ -377,7 +383,7 @@ class Adjacency:
     def _expand_singly(
         self, table: RelationshipTable, types: Selection, ids: IntArray
     ) -> Edges | None:
-        """Expand nodes one by one; None if there is a hub among them."""
+        """Expand nodes one by one. Returns None if a node's degree exceeds ``LISTED_MAX``."""
         relationships: list[int] = []
         neighbours: list[int] = []
         counts = []
@@ -396,7 +402,7 @@ class Adjacency:
     def degrees(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:
-        """Count the live entries of each of the nodes ``ids`` (not empty)."""
+        """Return the exact degree of each node. ``ids`` must not be empty."""
         lists, outdated = self._copied(types, ids)
         if lists is None:
             return self._count(table, types, count, ids)
@@ -443,7 +449,7 @@ class Adjacency:
         return degrees
 
     def _owe(self, table: RelationshipTable, types: Selection, count: int, runs: int) -> None:
-        """Count work that a flat copy would have saved, and make one if that pays."""
+        """Record read work that a flat copy would have saved. Build one once that pays off."""
         debts = self._debts
         if len(debts) >= _DEBTS_MAX:
             debts.clear()
@@ -453,7 +459,8 @@ class Adjacency:
         debts[types] = 0
         groups = self.groups.copy()
         unread = {n for n, group in groups.items() if group.runs and not group.runs[0].is_read}
-        # A copy leaves out the unread groups only if a small part of a large graph is in use.
+        # Groups that are not loaded yet are left out of the copy only if the graph is large and
+        # most of its groups are not loaded.
         is_small = len(groups) <= _SMALL_GROUPS_MAX and table.count <= _SMALL_ENTRIES_MAX
         if is_small or 2 * len(unread) <= len(groups):
             unread.clear()
@@ -495,7 +502,7 @@ def _sorted(
     neighbours: Sequence[int],
     table: RelationshipTable | None = None,
 ) -> Incident:
-    """Order a node's entries, and leave out those that ``table`` lacks."""
+    """Sort a node's entries. If ``table`` is given, also drop the deleted relationships."""
     entries = sorted(zip(keys, relationships, neighbours, strict=True))
     if table is not None:
         entries = [entry for entry in entries if entry[1] in table]

@@ -50,9 +50,9 @@ _ONES: WeakValueDictionary[int, npt.NDArray[np.float64]] = WeakValueDictionary()
 
 
 class AdjacencyMatrix(NamedTuple):
-    """A sparse matrix in canonical CSR form. Nobody may write to its arrays.
+    """A read-only sparse adjacency matrix in canonical CSR form.
 
-    ``sources`` and ``targets`` are the ascending nodes of its rows and columns. The entries of row
+    ``sources`` and ``targets`` are the sorted node ids of its rows and columns. The entries of row
     ``i`` begin at ``starts[i]``, and each has a column and a count of relationships.
     """
 
@@ -72,12 +72,18 @@ class AdjacencyMatrix(NamedTuple):
 
 
 class MatrixCopy:
-    """Holds a matrix until the cache drops it, and counts the reads that it would have served."""
+    """A cache entry for an adjacency matrix.
+
+    ``debt`` is the read work that the matrix would have saved while it was missing.
+    """
 
     __slots__ = ("__weakref__", "_making", "_older", "debt", "matrix")
 
     def __init__(self, older: tuple[MatrixCopy, tuple[Change, ...]] | None = None) -> None:
-        """``older`` has the cache entry of an earlier graph state, and the changes since then."""
+        """Create an empty cache entry.
+
+        ``older`` has the entry of an earlier graph state and the changes since, for ``patched``.
+        """
         self.matrix: AdjacencyMatrix | None = None
         self.debt = 0
         self._older = older
@@ -130,7 +136,7 @@ class MatrixCopy:
 
 
 def matrix_between(sources: IntArray, targets: IntArray) -> AdjacencyMatrix:
-    """The matrix of the relationships that have these ends."""
+    """Build the adjacency matrix of the edges from ``sources[i]`` to ``targets[i]``."""
     targets, columns = numbered(targets)
     if len(sources) and (sources[1:] >= sources[:-1]).all():
         is_first = np.concatenate(([True], sources[1:] != sources[:-1], [True]))
@@ -154,7 +160,7 @@ def transposed(matrix: AdjacencyMatrix) -> AdjacencyMatrix:
 def _sorted_matrix(
     sources: IntArray, targets: IntArray, rows: IntArray, columns: Array
 ) -> AdjacencyMatrix:
-    """The matrix of entries in any order. ``rows`` is overwritten."""
+    """Build a CSR matrix from unsorted (row, column) coordinates. ``rows`` is overwritten."""
     bits = len(targets).bit_length()
     starts = np.zeros(len(sources) + 1, dtype=np.int64)
     np.bincount(rows).cumsum(out=starts[1:])
@@ -189,7 +195,10 @@ def _ones(count: int) -> npt.NDArray[np.float64]:
 def matrix_of(
     table: RelationshipTable, direction: str, types: Selection, total: int
 ) -> AdjacencyMatrix:
-    """The matrix of the ``total`` relationships of some types. With "both", a loop counts once."""
+    """Build the adjacency matrix of ``types`` from the relationship table.
+
+    ``total`` is the number of such relationships. In the direction "both", a self-loop counts once.
+    """
     sources, targets = _ends(table, types, total)
     if direction == "in":
         return matrix_between(targets, sources)
@@ -200,7 +209,7 @@ def matrix_of(
 
 
 def _ends(table: RelationshipTable, types: Selection, total: int) -> tuple[IntArray, IntArray]:
-    """The sources and targets of the ``total`` relationships of some types."""
+    """Scan for the sources and targets of the relationships of ``types``, up to their ``total``."""
     sources, targets = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
     for number in table.order():
         chunk = table.chunks[number]

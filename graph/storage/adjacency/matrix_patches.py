@@ -24,10 +24,11 @@ def patched(
     counts: Array | None,
     changes: Mapping[tuple[int, int], int],
 ) -> tuple[IntArray, IntArray, Array, Array, Array | None]:
-    """Return a copy of a matrix with ``changes`` added: non-zero deltas by (source, target).
+    """Return a copy of an adjacency matrix with ``changes`` applied.
 
-    The arguments and the result are the fields of an ``AdjacencyMatrix``, with None for counts
-    that are all 1. No row or column of either is empty.
+    ``changes`` maps (source, target) to a non-zero change in the number of relationships. The other
+    arguments and the result are the fields of an ``AdjacencyMatrix``, with None for counts that are
+    all 1. Neither matrix has an empty row or column.
     """
     pairs = np.array(sorted(changes), dtype=np.int64)
     added = np.array([changes[source, target] for source, target in pairs.tolist()], np.float64)

@@ -49,8 +49,9 @@ __all__ = [
 Array = npt.NDArray[Any]  # an integer array, possibly narrower than 64 bits
 Entries = tuple[Array, Array, Array]  # keys, relationships, neighbours
 Edges = tuple[IntArray, IntArray, IntArray]  # rows, relationships, neighbours
-Selection = tuple[int, ...] | None  # the numbers of some types, ascending; None for all
-# A memoryview gives single elements and short slices faster than NumPy does.
+Selection = tuple[int, ...] | None  # sorted relationship type ids; None for all types
+# The fields of ``RunArrays``, with memoryviews in place of arrays. They return single elements and
+# short slices faster than NumPy does.
 Views = tuple[memoryview, memoryview, memoryview, memoryview, int]
 # Unsorted entries as a linked list (a *chain*) of byte strings, to which one can prepend without
 # copying. Each entry is three int64 values: key, relationship and neighbour.
@@ -113,7 +114,7 @@ def ordered(entries: Entries, *, merges: bool = True) -> Entries:
 
 
 def merged(parts: Sequence[Entries]) -> Entries:
-    """Merge entries that are ordered in each part."""
+    """Merge several sorted sequences of adjacency entries into one."""
     parts = [part for part in parts if len(part[0])]
     if all(_last(before) <= _first(after) for before, after in pairwise(parts)):
         return concatenated(parts)
@@ -148,7 +149,7 @@ def _last(entries: Entries) -> tuple[int, int]:
 
 
 def sorted_entries(chain: Unsorted | None) -> Entries:
-    """Order the entries of a chain."""
+    """Decode a linked list of unsorted entries, and sort them by key and relationship."""
     pieces = []
     while chain is not None:
         piece, chain = chain
@@ -158,7 +159,7 @@ def sorted_entries(chain: Unsorted | None) -> Entries:
 
 
 def narrowed(ids: Array) -> Array:
-    """The ids in 32 bits each, if they fit."""
+    """Return the ids as a contiguous array: int32 if they fit, else int64."""
     fits = ids.itemsize == 4 or not len(ids) or ids.max() < 2**31
     return np.ascontiguousarray(ids, np.int32 if fits else np.int64)
 
@@ -255,7 +256,9 @@ class AdjacencyRun:
         return RunArrays.of(sorted_entries(chain))
 
     def read(self) -> Views:
-        """Set and return ``views``."""
+        """Load the run for single-node reads: compute ``type_bits``, and cache and return
+        ``views``.
+        """
         offsets, keys, relationships, neighbours, only_type = self.arrays()
         if only_type != ANY_TYPE:
             self.type_bits = 1 << only_type % TYPE_CLASSES

@@ -90,7 +90,7 @@ class Topology:
         return self.loop_count > 0 and (types is None or any(map(self.loops.get, types)))
 
     def tallies(self, type_count: int) -> IntArray:
-        """Two rows with the numbers of relationships and of loops of each type."""
+        """Return a matrix with a column per type id, and rows for relationship and loop counts."""
         tallies = np.zeros((2, type_count), dtype=np.int64)
         for row, counts in zip(tallies, (self.counts, self.loops), strict=True):
             row[np.fromiter(counts, np.int64)] = np.fromiter(counts.values(), np.int64)
@@ -233,7 +233,9 @@ class Topology:
         return out + into - int(np.count_nonzero(np.asarray(ends) == node))
 
     def entry_count(self, direction: str, types: Selection, node: int) -> int:
-        """An upper bound of a node's degree, for which no relationship is looked at."""
+        """A cheap upper bound of a node's degree, which does not check for deleted
+        relationships.
+        """
         out = 0 if direction == "in" else self.outgoing.entry_count(types, node)
         return out if direction == "out" else out + self.incoming.entry_count(types, node)
 
@@ -242,7 +244,7 @@ class Topology:
     def expand(
         self, table: RelationshipTable, direction: str, types: Selection, ids: IntArray
     ) -> Edges:
-        """The relationships of the nodes ``ids``, by row, direction, type and id."""
+        """Return the edges of the nodes ``ids``, sorted by input row, direction, type and id."""
         if len(ids) == 1:
             found, ends = self.expander(table, direction, types)(ids.item(0))
             rows = np.zeros(len(found), dtype=np.int64)
@@ -333,7 +335,7 @@ class Topology:
         self._matrices = equal._matrices
 
     def degree_max(self, table: RelationshipTable, direction: str, types: Selection) -> int:
-        """An upper bound of any node's degree, for which no node is looked at."""
+        """A cheap upper bound of the maximum degree. No adjacency list is read."""
         most = 0
         for side in self.sides(direction):
             lists = side.flat(types)

@@ -75,7 +75,7 @@ class MendingSink(ABC):
 
 
 class Extent(Protocol):
-    """The place of a block. The block can be read for as long as this object lives."""
+    """A handle to a block's storage location. The block stays readable while the handle lives."""
 
     def read(self) -> memoryview:
         """The block's verified bytes, read-only and aligned to 8. Raises ``CorruptionError``."""
