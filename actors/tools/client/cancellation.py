@@ -13,7 +13,7 @@ __all__ = ["WORK", "CancellableWork", "GivenUp", "attach", "check_not_given_up",
 
 
 class GivenUp(BaseException):
-    """Ends the work of a thread whose coroutine was cancelled, as Ctrl-C ends a blocking call."""
+    """Raised in a worker thread whose coroutine was cancelled, like ``KeyboardInterrupt``."""
 
 
 class CancellableWork:
@@ -36,13 +36,13 @@ class CancellableWork:
             self.may_have_written |= writes
 
     def detach(self, connection: BoltConnection) -> None:
-        """Forget a connection, which others may use from now on."""
+        """Unregister a connection, so that a later cancellation does not affect its next user."""
         with self._lock:
             if self._connection is connection:
                 self._connection = None
 
     def give_up(self) -> None:
-        """Stop the request that is under way, which wakes the thread, and refuse further ones."""
+        """Cancel the running request, which wakes the worker thread, and refuse further ones."""
         with self._lock:
             self.given_up = True
             if self._connection is not None:

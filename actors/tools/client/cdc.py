@@ -51,7 +51,8 @@ class Changes:
     _selectors: Sequence[Mapping[str, Any]]
     _wait: float | None
     _records: Iterator[list[Record]] | None
-    _unread: deque[Record]  # shared by all iterators, so that each change comes once
+    # Fetched changes. All iterators share this queue, so that each change is yielded once.
+    _unread: deque[Record]
 
     @classmethod
     def _made(
@@ -72,7 +73,7 @@ class Changes:
         return self
 
     def _ask_anew(self) -> None:
-        """Drop the changes that were fetched and not handed out, so that they are fetched again."""
+        """Drop the fetched but unread changes, so that the next poll fetches them again."""
         self._records = None
         self._unread = deque()
         self._newest = ""
@@ -120,7 +121,11 @@ class Changes:
             yield record
 
     def _patience(self) -> Callable[[bool], float | None]:
-        """Make the function that gives the pause before the next poll, or None to stop."""
+        """Reset the polling, and return a function that computes the pause before the next poll.
+
+        That function takes whether the last poll found changes. It returns seconds, or None once no
+        change has arrived for ``_wait`` seconds.
+        """
         self._ask_anew()
         quiet_since = time.monotonic()
 

@@ -1,7 +1,7 @@
-"""How a user names a cluster and logs on: one syntax and one set of variables.
+"""Parses cluster addresses, and reads the address and login from environment variables.
 
-The commands (``cli/command_client.py``) and the handle (``discovery.py``) both read addresses here,
-so that an environment means the same cluster to all of them.
+The commands (``cli/command_client.py``) and the handle (``discovery.py``) share this module, so
+that they all interpret an address or a variable in the same way.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class ClusterAddress:
 
     @classmethod
     def parse(cls, text: str) -> ClusterAddress:
-        """Read ``[scheme://]host[:port]``. Raises ``ValueError``, which names the remedy."""
+        """Parse ``[scheme://]host[:port]``. Raises ``ValueError``, which names the remedy."""
         if "@" in text:  # the text may contain a password, so the error omits it
             raise ValueError(
                 f"an address cannot contain a login; use the variables {USERNAME_VARIABLE} and "
@@ -84,7 +84,9 @@ class ClusterAddress:
         return _ENCRYPTIONS[self.scheme.partition("+")[2]]
 
     def direct(self) -> ClusterAddress:
-        """The address of this one server, with the same encryption."""
+        """Return this address without routing (``neo4j`` becomes ``bolt``), keeping its
+        encryption.
+        """
         return replace(self, scheme=self.scheme.replace("neo4j", "bolt"))
 
     def __str__(self) -> str:

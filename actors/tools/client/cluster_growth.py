@@ -1,4 +1,4 @@
-"""``--servers N``: adds the servers that the command has started, and that are no members yet."""
+"""For ``--servers N``: adds newly started servers to the cluster's membership."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from rayft.actors.tools.client.handle import Database
 __all__ = ["grow"]
 
 POLL_SECONDS = 0.1
-# A new server copies all data before it votes.
+# The timeout for a new server to copy all data, which it must do before it can vote.
 COPY_SECONDS_MAX = 600.0
 
 
 def grow(plan: LaunchPlan, report: Callable[[str], None], stopped: threading.Event) -> None:
-    """Add the waiting servers one by one. After a failure, the cluster serves as it is."""
+    """Add the new servers one by one. A failure is only reported, and the cluster keeps running."""
     pool = ConnectionPool(HostPlace(database_name(plan.durability_directory)))
     try:
         with Database._made(pool, "system") as db:

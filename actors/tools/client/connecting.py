@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 __all__ = ["connect", "open"]
 
-# The greatest number of seconds or MiB in an argument, so that it fits into requests.
+# The upper limit for arguments in seconds or MiB, so that the values fit into requests.
 _AMOUNT_MAX = 4_000_000
 # Libraries that monkey-patch threads: (name, module, function that reports whether it has patched).
 _PATCHERS = (
@@ -32,7 +32,8 @@ _PATCHERS = (
     ("eventlet", "eventlet.patcher", "is_monkey_patched"),
 )
 
-# The clusters that ``connect`` has started, by process and directory, with their handles' pools.
+# The clusters that ``connect`` has started, keyed by (process id, directory). Each entry also holds
+# the connection pools of the handles that use the cluster.
 _clusters: dict[tuple[int, Path], tuple[EmbeddedDatabase, WeakSet[ConnectionPool]]] = {}
 _clusters_lock = threading.Lock()
 
@@ -259,7 +260,8 @@ def _check_threads() -> None:
 
 def _path(argument: str, given: str | os.PathLike[str]) -> Path:
     text = os.fspath(given)
-    if text in ("", ":memory:"):  # other embedded databases use these for a temporary one
+    # Other embedded databases take these names to mean a temporary database.
+    if text in ("", ":memory:"):
         raise _wrong(
             argument, f"{text!r} is not a directory", "name one, or leave the argument out"
         )

@@ -1,7 +1,7 @@
 """A handle's pool of connections, which opens new ones to any gateway that is up.
 
-A gateway that dies takes its connections with it, and the whole database may be restarted. So a new
-connection is tried at all gateways that are known, in turn, until one answers or the time is up.
+Connections break when a gateway dies or the database restarts. To open a new one, the pool tries
+all known gateways in turn, until one answers or the timeout passes.
 """
 
 from __future__ import annotations
@@ -100,9 +100,9 @@ class ConnectionPool:
             self._idle.pop().close()
 
     def portable_place(self, access: Callable[[], Endpoint | None]) -> Place:
-        """The database's ``Place`` in a form that works on other hosts, too.
+        """Return a ``Place`` (a picklable database location) that also works on other hosts.
 
-        ``access`` asks the database for an endpoint with credentials that are valid there.
+        ``access`` requests an endpoint with credentials that are valid from other hosts.
         """
         if isinstance(self.place, Fixed):
             return replace(self.place, known=tuple(dict.fromkeys(self._endpoints([]))))
@@ -123,7 +123,7 @@ class ConnectionPool:
         return f"bolt://{last}" if last.port else f"port {port_of(Path(last.host))} of this host"
 
     def serve(self, port: int) -> str:
-        """Have a database of this process listen at a port, and return its address."""
+        """Make an in-process database listen on a port, and return its address."""
         raise RayftError(
             "serve() works only on a database from rayft.open. This handle's servers have their "
             "Bolt ports already: servers() shows each bolt_address."
@@ -175,7 +175,10 @@ class ConnectionPool:
         return found
 
     def _met(self, connection: BoltConnection) -> None:
-        """Remember a new connection's endpoint, and fetch the routing table if routed."""
+        """Remember a new connection's endpoint.
+
+        For a routed address, also fetch the routing table.
+        """
         endpoint = self._last = connection.endpoint
         if not (isinstance(self.place, Fixed) and self.place.routed):
             return

@@ -2,14 +2,15 @@
 
 1. The address that it is given, or the one in RAYFT_ADDRESS.
 2. The program's own database: an embedded one, or the one on the Ray cluster that it is part of.
-3. The address in NEO4J_URI, unless that is no Rayft: a program may use Neo4j, too.
+3. The address in NEO4J_URI, unless that is not a Rayft server: a program may use Neo4j, too.
 4. The Ray cluster in RAY_ADDRESS, this user's databases on this host, and the usual port.
 
 If an address or an embedded database does not answer, the search ends: the next database that it
 would find is not the one that was meant.
 
-A ``Place`` says where a database is, in a way that survives its restart: it is asked for endpoints
-whenever a connection is to be made. Places can be pickled, for handles that go into Ray's tasks.
+A ``Place`` describes a database's location in a form that survives a restart: it is resolved to
+endpoints for each new connection. Places can be pickled, so that handles can be passed to Ray
+tasks.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ _NO_TOKEN: Mapping[str, str] = {"scheme": "none"}
 
 
 class Place(Protocol):
-    """The location of a database, which can be asked for its gateways.
+    """The location of a database, which resolves to the endpoints of its gateways.
 
     The place of a directory from ``rayft.open`` has no gateways. It has a method ``new_pool``
     instead.
@@ -76,7 +77,7 @@ class Fixed:
 
 @dataclass(frozen=True)
 class RayPlace:
-    """A database on the Ray cluster with its head at ``address``, or the program's own."""
+    """A database on a Ray cluster. ``address`` is its head, or empty for the program's cluster."""
 
     address: str = ""
 
@@ -92,7 +93,7 @@ class RayPlace:
 
 @dataclass(frozen=True)
 class HostPlace:
-    """A database of this user's on this host, by the name of its sockets' directory."""
+    """A database that this user runs on this host, named after its directory of Unix sockets."""
 
     database: str
     token: Mapping[str, str] = field(default_factory=lambda: _NO_TOKEN, repr=False)
@@ -126,7 +127,11 @@ def secret_endpoint(address: str, secret: str, certificate: str = "") -> Endpoin
 
 
 def token_of(auth: Any) -> Mapping[str, str]:
-    """Convert ``auth=`` to a token: a pair, the Neo4j driver's object, or a function."""
+    """Convert the ``auth`` argument to a Bolt authentication token.
+
+    ``auth`` is None, a (user, password) pair, an auth object of Neo4j's driver, or a function that
+    returns a bearer token.
+    """
     if auth is None:
         return _NO_TOKEN
     if isinstance(auth, (tuple, list)) and len(auth) == 2:

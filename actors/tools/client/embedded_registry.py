@@ -1,4 +1,4 @@
-"""The embedded databases of this program, so that a bare ``connect()`` finds them and no other.
+"""Records this program's embedded databases, so that ``connect()`` without arguments finds them.
 
 A database is known by the name of its sockets' directory (``rpc/local_sockets.py``). The process
 that started it keeps the name in a list. Its child processes inherit the names in an environment

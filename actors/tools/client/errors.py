@@ -34,7 +34,8 @@ class QueryError(RayftError):
 
     def __init__(self, code: str, message: str, outcome: str = "") -> None:
         super().__init__(message)
-        # The handle uses one code for timeouts, whether the client or the server set them.
+        # The handle reports one error code for timeouts, whether the client or the server set the
+        # limit.
         by_client = code == codes.TRANSACTION_TIMED_OUT_BY_CLIENT
         self.code = codes.TRANSACTION_TIMED_OUT if by_client else code
         self.message = message

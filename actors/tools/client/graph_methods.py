@@ -1,4 +1,4 @@
-"""The methods of a handle that take a graph as a whole: its schema, an export, a script."""
+"""The handle's methods for reading the schema, exporting the graph, and running scripts."""
 
 from __future__ import annotations
 

@@ -281,7 +281,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         options = QueryOptions(read, max_staleness, timeout, transaction_id)
         return self._runner.run(text, {**(parameters or {}), **more}, options)
 
-    run = query  # as Neo4j's driver calls it
+    run = query  # the name in Neo4j's driver
 
     def transaction(
         self,
@@ -1035,7 +1035,7 @@ def _reconnected(place: Place, bookmark: int, name: str | None = None) -> Databa
 
 
 def checked_name(name: str | None) -> str | None:
-    """Refuse an empty name, which Bolt would take for the home database."""
+    """Validate a database name. An empty one is refused: Bolt treats it as the home database."""
     if name is not None and not (isinstance(name, str) and name):
         raise ValueError(f"{name!r} is not the name of a database; None means the home database")
     return name

@@ -1,13 +1,14 @@
 """The result of a query: records, fetched as they are read.
 
 ``RowStream`` is one result on a Bolt connection; ``Result`` is its public interface. The first rows
-are there when a query returns, all others come while they are read: outside of transactions the
-server sends them one after another, as fast as they are taken; inside, where results share a
-connection, by the thousand.
+have arrived when a query returns, and the rest are fetched as the program reads. An autocommit
+query streams them continuously, with backpressure. In a transaction, where results share a
+connection, they are requested in batches of a thousand.
 
 Every way to read a result takes rows from one queue. So a program may mix them, and gets each row
-once. A result that lacks rows raises an error at each later read; it never just ends. Only the
-conversions, such as ``to_pandas``, cache their rows, so that a second call returns them again.
+once. If rows were lost, each later read raises an error, so a result is never truncated silently.
+Only the conversions, such as ``to_pandas``, cache their rows, so that a second call returns them
+again.
 """
 
 from __future__ import annotations
@@ -129,12 +130,12 @@ class ThreadRunner(Protocol):
 
 
 class RowStream:
-    """The rows of one result on a connection, as messages.
+    """Receives the rows of one result from a connection, as undecoded Bolt messages.
 
     Args:
         count: how many rows are requested at a time, or -1 for all.
         qid: the result's number in its transaction, else -1.
-        ended: is called once: when all is received, when it fails, or when nobody wants the rest.
+        ended: called once, when the result is complete, has failed, or is abandoned.
     """
 
     # The finalizer reads this default if ``__init__`` was interrupted.
@@ -161,16 +162,16 @@ class RowStream:
 
     @property
     def is_exhausted(self) -> bool:
-        """Whether ``next`` has given all rows."""
+        """Whether ``next`` has returned all rows."""
         return self.done and not self._kept
 
     @property
     def has_arrived(self) -> bool:
-        """Whether ``next`` has rows to give without waiting for the server."""
+        """Whether ``next`` can return buffered rows without waiting for the server."""
         return bool(self._kept)
 
     def _ask_no_more(self, received: bool) -> None:
-        """Record whether all requested rows have been ``received``, or are on their way."""
+        """Record whether the last PULL is fully answered (``received``) or still outstanding."""
         self._asked = not received
         # The results of a transaction share its connection. So outstanding rows must be received
         # before the next request is sent.
@@ -206,7 +207,7 @@ class RowStream:
         return rows
 
     def discard(self) -> None:
-        """Tell the server to drop the rows that have not been asked for, before a commit."""
+        """Send DISCARD for the rows that were not requested yet. Called before a commit."""
         self._settle()
         if not self.done:
             self.connection.discard(self._qid)
@@ -271,12 +272,12 @@ class Result:
     _lock: AbstractContextManager[Any]  # held while a thread uses the connection
     _index: dict[str, int]
     _hook: StructureHook
-    _unread: deque[Record]  # decoded, and not handed out yet
+    _unread: deque[Record]  # records that are decoded but not yet read by the program
     _cancelled: bool
     _taken: int  # the number of rows taken from the ``RowStream``
     _columns: ArrowColumns | None  # cached by the conversions to tables
     _entities: list[Node | Relationship] | None  # cached by ``to_networkx``
-    _statement = ""  # the text of a query that the program itself has run
+    _statement = ""  # the query text; empty for the handle's internal queries
     # An error that occurred while the result was displayed. The program's next read raises it.
     _unraised: RayftError | None = None
 
@@ -313,7 +314,7 @@ class Result:
         self._rows.summary = summary
 
     def _report(self, statement: str, caller: FrameType | None) -> None:
-        """Tell the user of the statement's warnings, now or when they follow its last row."""
+        """Report the statement's warnings: now, or when the summary arrives after the last row."""
         self._statement = statement
         if "notifications" in self._rows.summary:
             warn_of(self._rows.summary, caller)
@@ -332,7 +333,10 @@ class Result:
         return bool(bodies)
 
     def _reading(self, read: Callable[[], T]) -> T:
-        """Call ``read``. If that is interrupted, the rows that it has taken are lost."""
+        """Call ``read`` with a progress indicator.
+
+        An interrupt abandons the result, because the rows that ``read`` has already taken are lost.
+        """
         try:
             return read() if self._rows.done else running(read)
         except (KeyboardInterrupt, SystemExit):
@@ -476,7 +480,7 @@ class Result:
         frame: pandas.DataFrame = self._gathered().frame()
         return frame
 
-    to_df = to_pandas  # as Neo4j's driver calls it
+    to_df = to_pandas  # the name in Neo4j's driver
 
     def to_polars(self) -> polars.DataFrame:
         """Return the unread rows as a DataFrame of polars. This needs polars and pyarrow."""

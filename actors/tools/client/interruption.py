@@ -1,13 +1,14 @@
 """What happens to a statement when its caller is interrupted, or its coroutine is cancelled.
 
-The exception must not leave the handle while the statement can still change data unnoticed. So the
-handle hangs up, which makes the gateway cancel the statement, and then asks for the outcome of its
-idempotency key. That request passes through the leader's queue of writes and invalidates the key,
-so its answer is final. The answer becomes a note of the exception.
+The exception must not reach the caller while the statement can still change data unnoticed. So the
+handle closes the connection, which makes the gateway cancel the statement, and then asks for the
+outcome of its idempotency key. That request passes through the leader's queue of writes and
+invalidates the key, so its answer is final. The answer is added to the exception as a note.
 
 A key that the program has chosen is not invalidated, because the program may want to try again with
-it. The handle then asks for an unused key, which only waits until the cancellation has taken
-effect. A command, such as DROP DATABASE, cannot be cancelled, so its answer is awaited.
+it. The handle then requests the outcome of an unused key instead, only in order to wait until the
+cancellation has taken effect. A command, such as DROP DATABASE, cannot be cancelled, so its answer
+is awaited.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The connections of a handle to a database in its own process (``in_process/``)."""
+"""The connection pool for a database that runs in the handle's own process (``in_process/``)."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class _SocketPair(Endpoint):
 
 
 class _InProcessConnection(BoltConnection):
-    """A connection whose errors name the arguments of ``rayft.open`` that have caused them."""
+    """A connection that explains server errors in terms of the arguments of ``rayft.open``."""
 
     read_only = False
 
@@ -84,7 +84,10 @@ class _InProcessConnection(BoltConnection):
 
 
 class _DirectRows(RowStream):
-    """The fully buffered rows of a direct read. ``connection`` supplies only the dialect."""
+    """The fully buffered rows of a direct read: one that ran in-process without a connection.
+
+    ``connection`` supplies only the Bolt dialect.
+    """
 
     def __init__(self, connection: BoltConnection, result: DirectResult, bookmark: int) -> None:
         self.connection, self._incomplete, self._asked = connection, "", False
@@ -131,7 +134,7 @@ class DirectoryPool(ConnectionPool):
         return list(result.fields), _DirectRows(connection, result, bookmark)
 
     def open_socket(self) -> socket.socket:
-        """Return a socket whose other end is a trusted session. Raises ``OSError``."""
+        """Open a socket to the database. Its session needs no login. Raises ``OSError``."""
         raise NotImplementedError
 
     def greet(self, seconds: float) -> BoltConnection:
@@ -243,7 +246,10 @@ class OpenedPool(DirectoryPool):
 
 @dataclass(frozen=True)
 class _ReadOnlyPlace:
-    """A read-only directory, as a pickled handle names it. Each process opens it by itself."""
+    """The location of a read-only directory in a pickled handle.
+
+    Each process opens it separately.
+    """
 
     root: Path
     settings: Mapping[str, Any]

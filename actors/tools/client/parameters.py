@@ -1,4 +1,7 @@
-"""Query parameters as PackStream. ``data_frames/python_values.py`` converts other types first."""
+"""Encodes query parameters as PackStream.
+
+Values of types that PackStream lacks are first converted by ``data_frames/python_values.py``.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ class ParameterError(RayftError, TypeError):
 
 
 def packed(parameters: Mapping[str, Any], dialect: Dialect) -> bytes:
-    """A PackStream map of the parameters. Raises ``ParameterError``."""
+    """Encode the parameters as a PackStream map. Raises ``ParameterError``."""
     pack = packer_for(dialect).pack
     try:
         return pack(parameters)  # the usual case: no value needs conversion

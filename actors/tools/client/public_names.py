@@ -1,8 +1,8 @@
 """Gives the public classes and functions the module name ``rayft``, from which users import them.
 
-``help(rayft)``, tracebacks and pickled values say ``rayft.Database`` then, wherever the class is
-defined. Every release has these names; what only servers send one another is in
-``pickled_names.py``.
+``help(rayft)``, tracebacks and pickles then refer to ``rayft.Database``, wherever the class is
+defined. These names are stable across releases. ``pickled_names.py`` covers the classes that only
+servers exchange.
 """
 
 from __future__ import annotations
@@ -59,6 +59,6 @@ __all__ = [
 
 for _name in __all__:
     globals()[_name].__module__ = "rayft"
-# Help() shows the base classes, too.
+# ``help()`` shows the base classes, too.
 for _base in Database.__bases__ + Branch.__bases__ + Sampler.__bases__:
     _base.__module__ = "rayft"

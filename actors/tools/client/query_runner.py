@@ -1,13 +1,13 @@
 """Runs a handle's queries and transactions, and recovers from lost connections.
 
-A query outside of transactions that may write carries an idempotency key
-(``rayft.transaction_id``), and the database executes at most one write with each key. So a query
-whose connection broke is simply sent again, by another gateway: it happens once. A statement that
-cannot have a key (statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is
-sent again only if it never left this process.
+An autocommit query that may write carries an idempotency key (``rayft.transaction_id``), and the
+database executes at most one write with each key. So a query whose connection broke is simply
+resent through another gateway, and still takes effect only once. A statement that cannot have a key
+(statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only if it
+never left this process.
 
-A transaction lives and dies with its connection. If that breaks before COMMIT, nothing of it was
-done; if it breaks during COMMIT, the handle looks up the outcome by the transaction's key.
+A transaction is tied to its connection. If that breaks before COMMIT, nothing of it was done; if it
+breaks during COMMIT, the handle looks up the outcome by the transaction's key.
 
 The statement BEGIN opens such a transaction, too (``begun.py``), so that no connection goes back to
 the pool with an open one.
@@ -83,8 +83,8 @@ class QueryOptions(NamedTuple):
     timeout: float | None = None
     transaction_id: str | None = None
     isolation: str | None = None
-    # Whether others may read this transaction's snapshot, by the name in
-    # ``TransactionSession.snapshot``.
+    # If set, other sessions can read from this transaction's snapshot. They refer to it by the name
+    # in ``TransactionSession.snapshot``.
     snapshot: bool = False
     part: tuple[str, int, int] | None = None  # snapshot name, part number, number of parts
 
@@ -117,11 +117,13 @@ class QueryRunner:
 
     @property
     def bookmark(self) -> int:
-        """The number of the pool's newest bookmark in the group of this runner's database."""
+        """The newest bookmark, as an integer, that the pool has seen in this database's
+        Raft group.
+        """
         return self.pool.seen.newest(self._group)
 
     def run(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:
-        """Run a query in the caller's transaction if BEGIN has opened one, and else in its own.
+        """Run a query in autocommit mode, or in the transaction that the caller's BEGIN opened.
 
         Raises ``QueryError`` or ``NotReachable``.
         """
@@ -217,7 +219,7 @@ class QueryRunner:
         return end_write(self.pool, connection, self.database, key, since, has_key=bool(own_key))
 
     def gives_up(self, error: ConnectionLost) -> bool:
-        """Whether a request's time is up, and the only server that could answer it hangs."""
+        """Whether to stop retrying: the timeout has passed, and the only server is unresponsive."""
         return isinstance(error, Unresponsive) and not self.pool.fails_over
 
     def _take(self, deadline: float, options: QueryOptions, sent: bool) -> BoltConnection:
@@ -233,7 +235,7 @@ class QueryRunner:
         return connection
 
     def give(self, connection: BoltConnection) -> None:
-        """Return a connection to the pool, out of the reach of interrupts and cancellations."""
+        """Return a connection to the pool. Later interrupts and cancellations leave it alone."""
         detach(connection)
         connection.user, connection.due_at = 0, inf
         self.pool.give(connection)
@@ -299,7 +301,7 @@ class QueryRunner:
         return extra
 
     def new_name(self) -> str:
-        """Generate an idempotency key for a transaction that the program has given none."""
+        """Generate an idempotency key, for a write whose caller has not supplied one."""
         if self._process != os.getpid():  # a forked process needs its own prefix
             self._prefix, self._process = f"handle-{secrets.token_hex(8)}-", os.getpid()
         return f"{self._prefix}{next(self._names)}"
@@ -328,7 +330,7 @@ class TransactionSession:
         self._summary: dict[str, Any] = {}  # the commit's metadata
         self.failed: QueryError | None = None
         self._ended = False
-        self.queries = 0  # how many were run
+        self.queries = 0  # the number of queries run so far
         self._since = runner.bookmark
         self._name = options.transaction_id or runner.new_name()
         self._own_key = "" if options.transaction_id else self._name
@@ -385,7 +387,7 @@ class TransactionSession:
                 detach(self._connection)
 
     def abort(self) -> None:
-        """Roll back at once, whatever is under way. Any thread may call this."""
+        """Roll back by closing the connection, even during a query. Any thread may call this."""
         self.failed = self.failed or QueryError(codes.TRANSACTION_TERMINATED, _INTERRUPTED)
         if not self._ended:
             self._connection.abort()
@@ -409,7 +411,7 @@ class TransactionSession:
         return Result._made(head["fields"], rows, self._lane, self._fail, self._lock)
 
     def empty_result(self) -> Result:
-        """The result of BEGIN, COMMIT or ROLLBACK as a statement."""
+        """Build the empty result that a BEGIN, COMMIT or ROLLBACK statement returns."""
         rows = RowStream(self._connection, -1, -1, lambda rows: None)
         rows.summary, rows.done = self._summary, True
         return Result._made([], rows, self._lane, _failed_reading, self._lock)
@@ -535,7 +537,7 @@ def retry_pauses(deadline: float) -> Iterator[float]:
 
 
 def _attempts(deadline: float) -> Iterator[None]:
-    """Yield once for each time that a request may be sent."""
+    """Yield once per attempt to send a request: ``LOSSES_MIN`` times, then until the deadline."""
     for losses in itertools.count():
         if losses >= LOSSES_MIN:
             if time.monotonic() > deadline:

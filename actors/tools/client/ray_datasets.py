@@ -1,16 +1,16 @@
-"""Datasets of Ray Data from the graph, and into it.
+"""Reads query results into Ray Data's Datasets, and writes Datasets to the graph.
 
-Reading: when a Dataset is executed, a transaction is opened on a follower, and every read task asks
-for its part of the rows from the state that this transaction reads (``session/options.py``).
-So the tasks see one state, and a task that Ray runs again sees the same. The transaction is kept
-open by a thread of the program that executes the Dataset, for as long as the servers allow.
+Reading: when a Dataset is executed, a transaction is opened on a follower, and every read task
+fetches its partition of the rows from this transaction's snapshot (``session/options.py``). So all
+tasks see the same data, even if Ray retries them. The transaction is kept open by a thread of the
+program that executes the Dataset, for as long as the servers allow.
 
 All blocks of a Dataset must have one schema, and any row may widen a column's type. So that program
 first streams the whole result once, keeps only the types, and gives them to the tasks.
 
 Writing: each write task sends its rows in batches, and each batch is one write. The same write
-counts the batch in a node ``:RayftWrite``. A task that Ray runs again reads there how far it came,
-and a batch that is already counted does nothing.
+increments a batch counter in a ``:RayftWrite`` node. A retried task reads that counter to find
+where to resume, and a batch that is already counted does nothing.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ from ray.data.block import BlockAccessor, BlockMetadata  # noqa: E402
 from ray.data.datasource import Datasink, Datasource, ReadTask  # noqa: E402
 from ray.data.extensions import ArrowTensorArray  # noqa: E402
 
-# The servers close a transaction that is idle for a minute.
+# The interval between keep-alive queries. The servers close a transaction that is idle for a
+# minute.
 ALIVE_SECONDS = 15.0
 # The number of rows after which a read task emits a block.
 BLOCK_ROWS = 100_000
@@ -52,7 +53,7 @@ Query = tuple[str, Mapping[str, Any]]  # text and parameters
 class ReadPlan(NamedTuple):
     """The snapshot and the column types that all read tasks of one execution share."""
 
-    snapshot: str  # the name of the graph's state; empty if the servers are too old to give one
+    snapshot: str  # the snapshot's name; empty if the servers' release cannot share snapshots
     types: Sequence[Any] = ()  # the inferred type of each column
     error: RayftError | None = None  # a planning error, which the read tasks raise
     surveys: Sequence[ListSurvey] = ()  # one per column, if matrices are to become tensors
@@ -74,7 +75,7 @@ class ReadPlanner:
         weakref.finalize(self, self._ended.set)
 
     def plan(self) -> ReadPlan:
-        """Take the snapshot and find the types, unless that was done before."""
+        """Return the plan. The first call takes the snapshot and infers the column types."""
         with self._lock:
             if self._plan is None:
                 try:

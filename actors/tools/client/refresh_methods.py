@@ -1,4 +1,4 @@
-"""The methods of a handle that keep labels and relationship types equal to their source."""
+"""The handle's ``refresh_*`` methods, which synchronize a label or type with its source data."""
 
 from __future__ import annotations
 

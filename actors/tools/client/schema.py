@@ -1,4 +1,4 @@
-"""The schema of a database as a value, which prints as text, and is a picture in a notebook."""
+"""``Schema``: a database's schema, which prints as text and is drawn as a graph in notebooks."""
 
 from __future__ import annotations
 

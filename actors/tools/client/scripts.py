@@ -15,7 +15,8 @@ from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
 __all__ = ["run_script"]
 
-# The shell's commands for transactions, and Memgraph's statements.
+# Maps each spelling of a transaction command to its keyword: the shell's ``:begin``, Memgraph's
+# ``BEGIN``, and so on.
 _WORDS: Final = {
     spelling: word
     for word in ("begin", "commit", "rollback")
@@ -35,7 +36,7 @@ def run_script(runner: QueryRunner, script: str, parameters: Mapping[str, Any]) 
     if last is None:
         raise ValueError("the script has no statement")
     transaction: Transaction | None = None
-    begun = 0  # the line of the open transaction's beginning
+    begun = 0  # the line on which the open transaction began, or 0
     with ExitStack() as stack:
         for word, statement in steps:
             try:

@@ -1,4 +1,4 @@
-"""The newest state that the connections of a handle have seen in each group."""
+"""Tracks the newest bookmark that a handle's connections have seen in each Raft group."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class SeenStates:
         return self.add(index_of(bookmark or "") or 0)
 
     def replace(self, number: int) -> None:
-        """Forget all states but that of one bookmark."""
+        """Replace all recorded bookmarks with this one."""
         self._numbers = {}
         self.add(number)
 

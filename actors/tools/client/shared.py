@@ -1,7 +1,8 @@
 """The connections of a handle to a directory that processes share (``in_process/sharing.py``).
 
-Whenever the handle needs a connection and finds no server, its process tries to become that server.
-To the handle's queries a take-over is a lost connection, as in a cluster (``query_runner.py``).
+If the handle needs a connection and no process serves the directory, the handle's own process tries
+to become the server. Queries treat such a take-over as a lost connection, like a failover in a
+cluster (``query_runner.py``).
 """
 
 from __future__ import annotations
@@ -78,7 +79,10 @@ class SharedPool(DirectoryPool):
 
     @classmethod
     def open(cls, root: Path, settings: Mapping[str, Any]) -> SharedPool:
-        """Serve the directory, or connect to its server and keep its arguments for a take-over."""
+        """Become the directory's server, or connect to the process that already is.
+
+        The server's settings are remembered, in case this process takes over later.
+        """
         self = cls(SharedPlace(root, settings))
         connection = self._connect(time.monotonic() + OPEN_SECONDS_MAX)
         if self._served is not None:

@@ -59,7 +59,7 @@ class Transaction:
             raise RayftError(NOT_OPEN)
         return self._session.run(text, {**(parameters or {}), **more})
 
-    run = query  # as Neo4j's driver calls it
+    run = query  # the name in Neo4j's driver
 
     @with_feedback
     async def aquery(

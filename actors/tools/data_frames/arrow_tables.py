@@ -42,8 +42,8 @@ _EPOCH_DAY = 719_163
 class ArrowColumns:
     """Accumulates the rows of a result as Arrow columns.
 
-    ``types`` has each column's inferred type, which holds all rows that were ever added. It may be
-    given beforehand, so that all tables have one schema.
+    ``types`` holds each column's inferred type, which is wide enough for all rows added so far,
+    including dropped ones. Pass it in advance to give all tables the same schema.
     """
 
     def __init__(self, names: Sequence[str], types: Sequence[Any] = ()) -> None:
@@ -95,8 +95,8 @@ class ArrowColumns:
     def frame(self) -> Any:
         """The added rows as a DataFrame of pandas, in which no integer is rounded.
 
-        pandas makes floats of integers beside a null. Where that would round them, a column gets
-        the type ``Int64`` instead, and lists and maps hold Python's own values.
+        pandas converts an integer column that contains nulls to floats. Where that would round
+        them, a column gets the type ``Int64`` instead, and lists and maps hold Python's own values.
         """
         pandas = needed("pandas")
         table = self.table()

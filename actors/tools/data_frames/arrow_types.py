@@ -1,4 +1,4 @@
-"""The Arrow type that holds a column's values, nested ones included.
+"""Infers the Arrow type for a column of graph values, including nested values.
 
     null                     whatever the rest of its column is
     Boolean, Integer, Float  bool, int64, double; Integers beside Floats become double
@@ -102,7 +102,7 @@ _FIXED_TYPES = {"z": pa.float64(), "labels": pa.list_(pa.string())}
 
 
 def fields_of(kind: type) -> Mapping[str, Callable[[Any], Any]] | None:
-    """The getters of the struct's fields, for a Python type that becomes a struct."""
+    """For a type that becomes an Arrow struct, map each field name to its getter; else None."""
     return _FIELDS[Point] if issubclass(kind, Point) else _FIELDS.get(kind)
 
 
@@ -152,7 +152,7 @@ def _coordinate_type(vector: NumberVector) -> Any:
 
 
 def join_types(one: Any, other: Any) -> Any:
-    """The inferred type that holds the values of two inferred types."""
+    """Return the common inferred type that can hold the values of both arguments."""
     if one == other or pa.types.is_null(other):
         return one
     if pa.types.is_null(one):
@@ -180,7 +180,7 @@ def _fits_double(kind: Any) -> bool:
 
 
 def storage_type(inferred: Any) -> Any:
-    """The type of the array that holds values of an inferred type."""
+    """Convert an inferred type to the Arrow type in which its values are stored."""
     if pa.types.is_list(inferred):
         return pa.list_(storage_type(inferred.value_type))
     if pa.types.is_struct(inferred):
@@ -195,7 +195,7 @@ def has_large_integers(inferred: Any) -> bool:
 
 
 def mixed_paths(inferred: Any, name: str) -> list[str]:
-    """The places in the column ``name`` whose values have no type in common, such as ``p.age``."""
+    """List the field paths, such as ``p.age``, in the column ``name`` that have mixed types."""
     return [path for path, kind in _leaves(inferred, name) if kind == _MIXED]
 
 

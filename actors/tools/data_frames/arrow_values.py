@@ -1,4 +1,4 @@
-"""The values of an Arrow array, with the types that the graph has for them.
+"""Converts Arrow arrays to graph values.
 
 Temporal arrays are read as the integers that Arrow stores, because Python's own types would lose
 their nanoseconds.
@@ -36,10 +36,11 @@ def array_cells(array: Any) -> Sequence[Any]:
 
 
 def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = None) -> list[Any]:
-    """One value for each element of an array or chunked array; ``None`` for a null.
+    """Convert an Arrow array or chunked array to a list of values, with ``None`` for null.
 
-    ``leaf_values`` converts each array within it that is no list, map or struct, in their order.
-    Raises ``GraphError`` or ``ValueError`` for a time zone or a year that the graph does not have.
+    ``leaf_values``, if given, converts the leaf arrays (those that are not lists, maps or structs),
+    and is called for them in order. Raises ``GraphError`` or ``ValueError`` for an unsupported time
+    zone or year.
     """
     arrow = needed("pyarrow")
     values = partial(array_values, leaf_values=leaf_values)
@@ -107,7 +108,10 @@ def durations(counts: Counts, unit: str) -> list[Any]:
 
 
 def decimal_value(number: Decimal) -> int | float:
-    """An Integer for a decimal without a fraction, as databases export integers; else a Float."""
+    """Convert a decimal to an int if it has no decimal places, and otherwise to a float.
+
+    Databases export their integers as such decimals.
+    """
     return int(number) if number.as_tuple().exponent == 0 else float(number)
 
 

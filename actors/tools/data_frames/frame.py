@@ -1,8 +1,8 @@
-"""Frames of pandas, polars and Arrow, and lists of dictionaries, as named columns read in slices.
+"""One interface for reading column slices from pandas, polars, Arrow and lists of dictionaries.
 
 A missing value is ``None``. The frame's own library defines which values are missing: pandas counts
-NaN among them, while polars and Arrow have a null beside NaN. None of these libraries is imported
-before a program has passed one of its frames.
+NaN among them, while polars and Arrow distinguish null from NaN. None of these libraries is
+imported before a program has passed one of its frames.
 """
 
 from __future__ import annotations
@@ -56,7 +56,10 @@ class FrameError(RayftError, ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """The columns of a frame. Cells of pandas' ``object`` columns keep most of their types."""
+    """A data frame of any supported library, as one reader function per column.
+
+    Most cells of pandas' ``object`` columns keep their Python types.
+    """
 
     readers: dict[str, Reader]
     row_count: int
@@ -95,14 +98,14 @@ class Frame:
 
     @classmethod
     def _of_blocks(cls, blocks: Iterable[Any]) -> Frame:
-        """The blocks of a Dataset as one frame. Each keeps its own columns and types."""
+        """Combine the blocks of a Ray Dataset into one frame. The blocks' schemas may differ."""
         frames = [cls.of(block) for block in blocks if block.num_rows]
         starts = [0, *accumulate(frame.row_count for frame in frames)]
         names = dict.fromkeys(name for frame in frames for name in frame.readers)
         return cls({n: partial(_block_values, frames, starts, n) for n in names}, starts[-1])
 
     def with_columns(self, columns: Mapping[str, Sequence[Any]]) -> Frame:
-        """This frame with columns of Python values, which replace those of the same names."""
+        """Return a copy with ``columns`` added. They replace existing columns of the same names."""
         added = {name: partial(_listed_values, cells) for name, cells in columns.items()}
         return Frame({**self.readers, **added}, self.row_count)
 
@@ -114,7 +117,7 @@ class Frame:
             raise ValueError(f"column {name!r}: {error}") from None
 
     def rows(self, start: int, stop: int) -> list[dict[str, Any]]:
-        """Some rows as dictionaries. Raises ``ValueError``, which names the column."""
+        """Return a range of rows as dictionaries. Raises ``ValueError``, which names the column."""
         names = list(self.readers)
         columns = [_row_cells(self.cells(name, start, stop)) for name in names]
         # Zipping with the row numbers gives the right number of rows even without any column.
@@ -190,7 +193,7 @@ def _block_values(
 
 
 def _dictionary_columns(rows: list[Any]) -> Columns:
-    """A column for each key of any row. A row that lacks the key has a missing value there."""
+    """Build one column for each key in the dictionaries. A row without that key gets None."""
     keys: dict[Any, Any] = {}
     for number, row in enumerate(rows):
         if not isinstance(row, Mapping):

@@ -1,4 +1,4 @@
-"""Results as graphs of NetworkX: the nodes, relationships and paths in them."""
+"""Converts the nodes, relationships and paths in a result to a NetworkX graph."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ __all__ = ["entities_in", "networkx_graph"]
 
 
 def entities_in(values: Iterable[Any]) -> list[Node | Relationship]:
-    """The different nodes and relationships in the values, nested ones included, in their order."""
+    """Collect the distinct nodes and relationships in the values, at any depth, in order."""
     found: dict[Node | Relationship, None] = {}
     for outermost in values:
         waiting = [outermost]
@@ -37,7 +37,7 @@ def entities_in(values: Iterable[Any]) -> list[Node | Relationship]:
 def networkx_graph(entities: Iterable[Node | Relationship], *, flat: bool) -> Any:
     """Build the ``networkx.MultiDiGraph`` that ``Result.to_networkx`` describes.
 
-    An end that is not among the entities is a node without attributes.
+    If a relationship's end node is not among ``entities``, it is added without attributes.
     """
     graph = needed("networkx").MultiDiGraph()
     for entity in entities:

@@ -1,4 +1,4 @@
-"""A graph of NetworkX as tables: one for the nodes of each set of labels, one for each type.
+"""Splits a NetworkX graph into tables: one per label set, and one per relationship type.
 
 Labels and types are read from the attributes that ``networkx_graphs.py`` writes, unless the caller
 names them.
@@ -32,7 +32,7 @@ class Elements:
     attributes: list[dict[str, Any]] = field(default_factory=list)
 
     def columns(self) -> dict[str, list[Any]]:
-        """The attributes by name, with ``None`` where one is missing."""
+        """Return one list of values per attribute name, with ``None`` for a missing value."""
         names = dict.fromkeys(name for row in self.attributes for name in row)
         return {name: [row.get(name) for row in self.attributes] for name in names}
 
@@ -62,7 +62,7 @@ def node_tables(graph: Any, label: str | None, key: str | None) -> dict[tuple[st
 
 
 def edge_tables(graph: Any, kind: str | None) -> dict[str, Elements]:
-    """The edges by their types. An undirected edge begins at the end whose name sorts first."""
+    """Group the edges by type. An undirected edge starts at the node whose name sorts first."""
     tables: dict[str, Elements] = defaultdict(Elements)
     keyed = {"keys": True} if graph.is_multigraph() else {}
     is_directed = graph.is_directed()
@@ -106,7 +106,7 @@ def _labels(value: str | Iterable[Any]) -> tuple[str, ...]:
 
 
 def _key_value(name: Any) -> int | float | str:
-    """A NetworkX node as a key: a number or string as it is, anything else as its text."""
+    """Convert a NetworkX node to a key: numbers and strings are kept, others become text."""
     if isinstance(name, tuple):
         return str(tuple(part.item() if isinstance(part, np.generic) else part for part in name))
     if isinstance(name, frozenset):  # its order differs from process to process

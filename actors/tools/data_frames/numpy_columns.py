@@ -1,8 +1,8 @@
-"""The columns of a result as NumPy arrays, or as tensors of Ray Data.
+"""Converts the columns of a result to NumPy arrays, or to tensors for Ray Data.
 
 A column is a matrix if its values are lists of numbers of one length. Bolt sends every float of a
-list with 64 bits, so the stored type is found again as the store finds it: 32 bits if they hold
-all numbers exactly. A VECTOR has its own type.
+list with 64 bits, so the stored precision is inferred by the store's own rule: float32 if that
+holds all numbers exactly. A VECTOR has its own type.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ compute: Any = needed("pyarrow.compute")
 
 @dataclass
 class ListSurvey:
-    """Statistics that decide a column's matrix type. They cover all rows, so all blocks agree."""
+    """Statistics about a list column, which decide whether and how it becomes a matrix.
+
+    They cover all rows, so that all blocks get the same type.
+    """
 
     lengths: set[int] = field(default_factory=set)  # each batch's minimum and maximum list length
     has_nulls: bool = False

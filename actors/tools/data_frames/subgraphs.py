@@ -24,7 +24,8 @@ __all__ = [
     "subgraph_of",
 ]
 
-# The names of properties, or a mapping of each to its default or None.
+# The properties to read as features: one name, a list of names, or a mapping from each name to its
+# default value (None for no default).
 Features = str | Sequence[str] | Mapping[str, Any]
 
 
@@ -134,7 +135,7 @@ def _side_by_side(
 
 
 def id_array(ids: Any) -> Array:
-    """Ids as 64-bit integers. Raises ``TypeError`` for others, such as a mask or keys."""
+    """Convert node ids to an int64 array. Raises ``TypeError`` for non-integers, such as a mask."""
     found = np.asarray(ids)
     if found.size and found.dtype.kind not in "iu":
         raise TypeError(
@@ -144,7 +145,7 @@ def id_array(ids: Any) -> Array:
 
 
 def defaults_of(features: Features) -> dict[str, Any]:
-    """The default of each feature; None where it has none."""
+    """Map each feature's name to its default value, or to None if it has no default."""
     if isinstance(features, Mapping):
         return dict(features)
     return dict.fromkeys([features] if isinstance(features, str) else features)
@@ -153,7 +154,7 @@ def defaults_of(features: Features) -> dict[str, Any]:
 def filled_feature(
     name: str, default: Any, entity: str, ids: Array, is_present: Array, pages: Sequence[Array]
 ) -> Array:
-    """Join the pages of a property's values, with the default where an entity has none."""
+    """Concatenate the pages of a property's values, and fill missing values with ``default``."""
     if len({page.shape[1:] for page in pages}) > 1:
         raise FrameError(
             f"the values of {name!r} differ in length, but all values of a feature must have the "
@@ -187,7 +188,7 @@ def filled_feature(
 def subgraph_of(
     entities: Sequence[Node | Relationship], features: Features, edge_features: Features
 ) -> Subgraph:
-    """The subgraph of a result. An end that the result lacks is a node without properties."""
+    """Build a ``Subgraph`` from a result's entities. Missing end nodes get no properties."""
     edges = {one.id: one for one in entities if isinstance(one, Relationship)}
     nodes = {one.id: one for one in entities if isinstance(one, Node)}
     ends = id_array([(one.start, one.end) for one in edges.values()]).reshape(-1, 2).T

@@ -54,7 +54,7 @@ class TypedCells(Sequence[Any]):
 
 
 def arrow_vector(array: Any) -> Vector | None:
-    """An array or chunked array of Arrow as a vector; None if no typed vector holds its values."""
+    """Convert an Arrow array or chunked array to a typed vector, or return None if none fits."""
     name = str(array.type)
     if isinstance(array, needed("pyarrow").ChunkedArray):
         parts = [arrow_vector(chunk) for chunk in array.chunks]
@@ -79,7 +79,10 @@ def arrow_vector(array: Any) -> Vector | None:
 
 
 def _arrow_float_lists(array: Any) -> Vector | None:
-    """An array of equally long lists of floats, or of tensors with one axis, as a matrix."""
+    """Convert equal-length float lists, or 1-D tensors, to a matrix.
+
+    Returns None for other data.
+    """
     if len(getattr(array.type, "shape", ())) == 1:  # Arrow's tensors, and those of Ray Data
         array = array.storage
     types, kind = needed("pyarrow").types, array.type
@@ -97,7 +100,7 @@ def _arrow_float_lists(array: Any) -> Vector | None:
 
 
 def _pandas_float_lists(series: Any) -> Vector | None:
-    """A Series of equally long lists or NumPy arrays of floats as a matrix."""
+    """Convert a Series of equal-length float lists or arrays to a matrix, or else return None."""
     present = series.notna().to_numpy(dtype=bool)
     cells = series.to_numpy()[present].tolist()
     if not cells or any(type(cell) is not np.ndarray for cell in cells):
@@ -123,7 +126,10 @@ def _arrow_moments(array: Any) -> Vector | None:
 
 
 def _of_moments(counts: Any, unit: str, zone: str | None, valid: BoolArray | None) -> Vector | None:
-    """Counts of ``unit`` since 1970 as dates, or as date-times that are local or in UTC."""
+    """Convert counts of ``unit`` since 1970 to a vector of dates or date-times.
+
+    Returns None for data that this fast path does not support, such as a zone other than UTC.
+    """
     if zone not in (None, "UTC"):
         return None
     counts = counts if valid is None else counts * valid
@@ -137,7 +143,7 @@ def _of_moments(counts: Any, unit: str, zone: str | None, valid: BoolArray | Non
 
 
 def _texts(array: Any) -> list[str | None]:
-    """The strings of an array. Arrow's ``to_pylist`` takes several times as long."""
+    """Convert an Arrow string array to a list, several times as fast as Arrow's ``to_pylist``."""
     if str(array.type) == "string_view":  # this type's bytes are not contiguous
         return list(array.to_pylist())
     validity, offsets, data = array.buffers()
@@ -164,7 +170,7 @@ def _bits(buffer: Any, rows: slice) -> BoolArray:
 
 
 def pandas_vector(series: Any) -> Vector | None:
-    """A Series of pandas as a vector, with null for NaN; None if no typed vector holds it."""
+    """Convert a pandas Series to a typed vector, with null for NaN; None if no vector type fits."""
     dtype = series.dtype
     if getattr(dtype, "storage", "") == "pyarrow" and dtype.kind in "OU":
         return arrow_vector(series.array.__arrow_array__())

@@ -1,1 +1,1 @@
-"""Data in and out of a running database: files and scripts on one side, Bolt on the other."""
+"""Imports and exports files and scripts, over a Bolt connection to a running database."""

@@ -44,7 +44,7 @@ class ImportTarget(Protocol):
 
 
 class ScriptDatabase(ImportTarget, Protocol):
-    """The further methods that Cypher scripts need. ``Cluster`` describes them."""
+    """An ``ImportTarget`` that can also run Cypher scripts. ``Cluster`` documents the methods."""
 
     def run_once(self, text: str) -> None: ...
 
@@ -161,7 +161,7 @@ def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
 
 def rows_if_allowed(database: ImportTarget, query: str) -> list[list[Any]]:
-    """The rows of a query about the schema; none if the user lacks the privilege to run it."""
+    """Run a schema query and return its rows, or no rows if the user lacks the privilege."""
     try:
         return database.run(query, {})
     except Neo4jError as error:

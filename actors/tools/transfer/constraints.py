@@ -1,6 +1,6 @@
-"""The graph's constraints as a client sees them, so that rows are checked before they are written.
+"""Checks rows against the graph's constraints on the client, before they are written.
 
-The servers check every write all the same: they also see hidden nodes and concurrent writes.
+The servers still check every write, because only they see hidden nodes and concurrent writes.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class Constraint:
     def holders(
         self, database: ImportTarget, rows: Sequence[Sequence[Any]]
     ) -> Iterator[tuple[int, int]]:
-        """Yield the index of each row whose values a stored entity has, and that entity's id."""
+        """Find stored entities with the same values as ``rows``. Yields (row index, entity id)."""
         owner = quoted_name(self.owner)
         pattern = f"(x:{owner})" if self.of_nodes else f"()-[x:{owner}]->()"
         if not rows or not database.run(f"MATCH {pattern} RETURN 1 LIMIT 1", {}):
@@ -121,7 +121,7 @@ def _may_have_triggers(database: ImportTarget) -> bool:
 
 
 class BatchCheck:
-    """Finds the rows that constraints would keep out of an import. It sees each batch once."""
+    """Finds the rows of an import that would violate a constraint. Pass each batch only once."""
 
     def __init__(self, database: ImportTarget) -> None:
         self._database = database

@@ -1,4 +1,4 @@
-"""A whole graph as a Cypher script, which any database with openCypher and indexes can run."""
+"""Exports a graph as a Cypher script, which any openCypher database with indexes can run."""
 
 from __future__ import annotations
 

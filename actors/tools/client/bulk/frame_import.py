@@ -2,7 +2,7 @@
 
 The arguments of the handle's methods become a mapping (``transfer/mapping/model.py``). Keys and the
 ends of relationships are checked before the first write. Nothing is guessed from names or values:
-a frame has its types, and a program says what it means.
+the types come from the frame, and the roles of the columns from the caller.
 """
 
 from __future__ import annotations
@@ -161,7 +161,10 @@ def _relationship_table(
     key: Any,
     missing_nodes: str,
 ) -> tuple[Table, TableMapping, int]:
-    """The table and the mapping of a frame's relationships, and how many rows are not skipped."""
+    """Prepare a frame for a relationship import.
+
+    Returns the table, its mapping, and the number of rows that are not skipped.
+    """
     columns = frame.keys(key)
     frame.refuse_gaps(columns, "Drop these rows first")
     start, end = (_reference(database, frame, one, missing_nodes == "create") for one in ends)
@@ -220,7 +223,7 @@ def _networkx_tables(
 
 
 class _KeyedFrame:
-    """A frame whose columns of keys are read once, and checked. Methods raise ``FrameError``."""
+    """Wraps a frame, and caches and validates its key columns. Methods raise ``FrameError``."""
 
     def __init__(self, source: Any) -> None:
         self._frame = source if isinstance(source, Frame) else Frame.of(source)
@@ -233,7 +236,7 @@ class _KeyedFrame:
         self.is_blank = not (self.row_count or self._frame.readers)
 
     def keys(self, given: Any) -> tuple[str, ...]:
-        """Read the key columns that an argument names, and return their names."""
+        """Load the key columns in ``given`` (a name, a list or None), and return their names."""
         listed = given if isinstance(given, (list, tuple)) else [] if given is None else [given]
         names = tuple(map(str, listed))
         if self.is_blank:
@@ -341,7 +344,10 @@ class _KeyedFrame:
 
 
 def _whole(column: str, number: float) -> float | int | None:
-    """Convert a key back to an integer, since pandas makes floats of a column with gaps."""
+    """Convert a float key to an integer if it is a whole number, and NaN to None.
+
+    pandas turns an integer column with missing values into floats.
+    """
     if number.is_integer() and abs(number) >= _EXACT_FLOAT_MAX:
         raise _refused(
             f"the column {column!r} has floats such as {number!r}, which are too large to keep "
@@ -397,7 +403,7 @@ def _node_of_each_row(
 
 
 def _node_ids(nodes: Mapping[Any, Elements], key: str | None) -> dict[Any, str]:
-    """The id by which edges find each node of a NetworkX graph."""
+    """Map each node of a NetworkX graph to the import id that its edges will refer to."""
     owners: dict[str, Any] = {}
     for elements in nodes.values():
         for node, attributes in zip(elements.names, elements.attributes, strict=True):
@@ -413,7 +419,10 @@ def _node_ids(nodes: Mapping[Any, Elements], key: str | None) -> dict[Any, str]:
 def _frame_of(
     elements: Elements, what: str, more: Mapping[str, Sequence[Any]], nested: bool
 ) -> Frame:
-    """The attributes as columns. Raises ``FrameError`` for one that no property can hold."""
+    """Build a frame from the attributes of nodes or edges, plus the columns in ``more``.
+
+    Raises ``FrameError`` for an attribute value that cannot be stored as a property.
+    """
     columns = elements.columns()
     for name, cells in columns.items():
         for owner, cell in zip(elements.names, cells, strict=True):
@@ -427,7 +436,9 @@ def _frame_of(
 
 @contextmanager
 def _database(runner: QueryRunner) -> Iterator[ImportTarget]:
-    """Open the handle as an import's database, and translate the import's errors."""
+    """Yield an ``ImportTarget`` for the handle, and convert import errors to the handle's
+    errors.
+    """
     try:
         yield BatchWriter(runner)
     except Refusal as refusal:

@@ -17,7 +17,7 @@ UPDATE_SECONDS = 0.25
 
 @contextmanager
 def notebook_progress(total: int, unit: str = "rows") -> Iterator[Callable[..., None]]:
-    """Yield a function that counts units of work, one by default. ``total`` is 0 if unknown.
+    """Show a progress bar, and yield a function that advances it. ``total`` is 0 if unknown.
 
     The bar is plain HTML, which needs no widgets. It is removed when the block ends.
     """

@@ -1,4 +1,4 @@
-"""What ``Database.write`` tells its caller: the counts of all batches, and warnings."""
+"""The result of ``Database.write``: counters summed over all batches, and warnings."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class WriteSummary:
 
 @dataclass
 class WriteTally:
-    """Adds up the answers to the batches of one statement."""
+    """Accumulates the counters and notifications of all batches of one statement."""
 
     counts: Counter[str] = field(default_factory=Counter)  # "rows", and the counters of Bolt
     # Keyed by description, to remove duplicates.

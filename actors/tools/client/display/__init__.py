@@ -1,1 +1,1 @@
-"""How results, schemas and running statements look: as text for terminals, and in notebooks."""
+"""Renders results, schemas and running statements for terminals and notebooks."""

@@ -1,4 +1,7 @@
-"""The notebook that the program may run in. IPython is used only if it is loaded already."""
+"""Detects whether the program runs in a notebook, and writes output below the running cell.
+
+IPython is used only if it is already imported.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ NO_FORMULAS: Final = 'class="tex2jax_ignore mathjax_ignore"'
 
 
 def notebook_cell() -> int | None:
-    """The number of the cell that runs; None outside of notebooks."""
+    """Return the execution count of the running cell, or None outside a notebook."""
     shell: Any = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
     return int(shell.execution_count) if hasattr(shell, "kernel") else None
 

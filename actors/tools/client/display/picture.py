@@ -1,8 +1,8 @@
 """A graph as a picture for a notebook, drawn by the scripts of the web page (``gateway/page/``).
 
-The picture is a frame that holds all it needs: the page's style, its modules as one script, and
-the graph in the Query API's typed JSON. The frame is a sandbox without access to the notebook or to
-the network, and it works in a saved notebook, too.
+The picture is a self-contained iframe. It holds the page's style, its modules as one script, and
+the graph in the Query API's typed JSON. The iframe is a sandbox without access to the notebook or
+to the network, and it works in a saved notebook, too.
 """
 
 from __future__ import annotations
@@ -127,5 +127,5 @@ def _script() -> str:
 
 @cache
 def _compact(text: str) -> str:
-    """A script or a style sheet without indentation, and without lines that are comments."""
+    """Strip indentation, blank lines and comment lines from a script or style sheet."""
     return "\n".join(filter(None, map(str.strip, _COMMENT.sub("", text).splitlines())))

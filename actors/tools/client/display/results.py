@@ -1,4 +1,4 @@
-"""The first rows of a result for people: as text, and as HTML with a picture for a notebook.
+"""Renders a result's first rows as text, or for a notebook as HTML with a graph picture.
 
 All text of the graph is escaped, and the HTML refers to nothing outside itself.
 """
@@ -56,7 +56,7 @@ class Preview:
 
     @property
     def counts(self) -> str:
-        """The last line: how many rows there are, and what has changed."""
+        """The footer line, with the row count and the statement's update counters."""
         if "plan" in self.summary:
             return ""
         count = f"{self.unread:,}{'' if self.is_counted else '+'} row{'s' * (self.unread != 1)}"
@@ -66,7 +66,7 @@ class Preview:
 
 
 def result_text(result: Preview) -> str:
-    """A result as the shell shows it, with long values cut off."""
+    """Format a result as text in the shell's style, with long values truncated."""
     width = shutil.get_terminal_size((0, 0)).columns
     fields = [name.translate(CONTROLS) for name in result.fields]
     rows = result.rows[:_TABLE_ROWS_MAX]
@@ -82,7 +82,7 @@ def _cell_text(value: Any) -> str:
 
 
 def result_html(result: Preview) -> str:
-    """A result for a notebook. A picture comes first, and the table below it is folded."""
+    """Render a result as HTML. If it has a graph picture, the table is collapsed below that."""
     entities = entities_in(value for row in result.rows for value in row)
     picture = graph_picture(entities, is_part=result.unread > len(result.rows))
     table = table_html(result.fields, result.rows[:_TABLE_ROWS_MAX]) if result.has_table else ""

@@ -1,7 +1,8 @@
 """Shows that a statement is running, in a notebook and at Python's prompt.
 
-The main thread only notes what it waits for. One other thread looks at that a few times a second,
-and ends when nothing runs, so a short statement costs neither a thread of its own nor an output.
+The main thread only records when it starts and stops waiting. One background thread polls this a
+few times a second, and exits when no statement is running. So a short statement needs no thread of
+its own, and prints nothing.
 """
 
 from __future__ import annotations
@@ -27,7 +28,9 @@ T = TypeVar("T")
 
 
 def is_watched() -> bool:
-    """Whether a person waits for this thread, in a notebook or at a prompt on a terminal."""
+    """Whether this is the main thread of an interactive session: a notebook or a terminal
+    prompt.
+    """
     if not hasattr(sys, "ps1") or threading.current_thread() is not threading.main_thread():
         return False  # IPython sets ``ps1``, too
     return notebook_cell() is not None or getattr(sys.stderr, "isatty", lambda: False)()
@@ -53,7 +56,7 @@ def indicator() -> Iterator[None]:
 
 
 class _TerminalLine:
-    """A line of the terminal that is written over, with the methods of ``CellOutput``."""
+    """A terminal line that each update overwrites. It has the same methods as ``CellOutput``."""
 
     _length = 0
 

@@ -1,4 +1,4 @@
-"""What Bolt's summary of a result says, in words: the plan, notifications, and changes."""
+"""Formats a Bolt result summary for display: the plan, notifications and update counters."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def with_notifications(summary: dict[str, Any]) -> dict[str, Any]:
 
 
 def notes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
-    """The notifications of a summary in the older form, whichever form it has."""
+    """Return a summary's notifications, converting GQL status objects to Neo4j's older format."""
     return list(with_notifications(dict(summary)).get("notifications", ()))
 
 
@@ -71,7 +71,7 @@ def plan_text(summary: Mapping[str, Any]) -> str:
 
 
 def changes(summary: Mapping[str, Any]) -> list[str]:
-    """What a statement has changed, in parts such as "created 2 nodes"."""
+    """Describe a statement's update counters, as phrases such as "created 2 nodes"."""
     stats = summary.get("stats", {})
     return [
         f"{verb} {count:,} {one if count == 1 else several}"

@@ -1,7 +1,7 @@
-"""Rows as a table of text, for the shell and for ``print``.
+"""Formats rows as a text table, for the shell and for ``print``.
 
-A table chooses the widths of its columns for a thousand rows at a time, and keeps no more than
-these. So a result of any size takes little memory.
+Column widths are computed for a thousand rows at a time, and only those rows are buffered. So a
+result of any size takes little memory.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ _WORD_WIDTH_MAX: Final = 60
 def table_lines(
     columns: Sequence[str], rows: Iterable[Row], width: int = 0, text: Callable[[Any], str] = shown
 ) -> Iterator[str]:
-    """A table of at most ``width`` columns of the terminal (0: of any width).
+    """Yield the lines of a table that is at most ``width`` characters wide (0: unlimited).
 
-    Text that does not fit continues on the next line of its cell, and breaks between words. If
-    later rows need other widths, the heading is repeated with these. If the terminal is too narrow
-    for a word of each column, each row becomes a record with a line for each column.
+    Cell text is word-wrapped. If later rows need different column widths, the heading is repeated.
+    If the columns cannot fit without breaking words, each row is shown vertically, with one line
+    per column.
     """
     texts = ([text(value) for value in row] for row in rows)
     wanted = [_width(name) for name in columns]
@@ -65,7 +65,7 @@ def table_lines(
 def _record_lines(
     columns: Sequence[str], rows: Iterable[Sequence[str]], width: int, first_number: int
 ) -> Iterator[str]:
-    """Each row below a numbered rule, with a line for each column, as psql's expanded display."""
+    """Format rows vertically, like psql's expanded display: a heading, then a line per column."""
     names = min(max(map(_width, columns)), max(width // 2, 1))
     values = max(width - names - 3, 1)
     for number, cells in enumerate(rows, first_number):
@@ -110,7 +110,7 @@ def _table_row(cells: Sequence[str], widths: Sequence[int]) -> Iterator[str]:
 
 
 def _wrapped(text: str, size: int) -> list[str]:
-    """Lines of at most ``size`` columns. Only a word that is wider than a line is broken."""
+    """Word-wrap text to a width of ``size``. Only a word that is wider than a line is broken."""
     if _width(text) <= size:
         return [text]
     lines: list[str] = []

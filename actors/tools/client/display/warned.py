@@ -1,4 +1,4 @@
-"""Tells the user of the server's warnings, also where no result is ever shown.
+"""Reports the server's warnings to the user, even if the result is never displayed.
 
 A notebook shows each warning once below a cell. Any other program logs it once, as Neo4j's driver
 does, and Python prints that unless logging is configured. The module ``warnings`` is not used,
@@ -24,7 +24,10 @@ _told: set[tuple[int | None, str]] = set()  # (notebook cell, text) of each warn
 
 
 def warn_of(summary: Mapping[str, Any], caller: FrameType | None) -> None:
-    """Show or log the notifications that are new. ``caller`` has run the statement."""
+    """Display or log a summary's notifications, except those that were reported before.
+
+    ``caller`` is the stack frame that ran the statement. The log message names its file and line.
+    """
     cell = notebook_cell()
     for note in summary["notifications"]:
         line = note_line(note)
