@@ -221,7 +221,7 @@ class Canonicalizer:
         return None
 
     def _avoided(self, item: s.Expression, listed: s.Expression) -> s.Expression | None:
-        """Write ``NOT x IN nodes(p)`` with ``all``, which a search can test at each step."""
+        """Rewrite ``NOT x IN nodes(p)`` as ``all(...)``, which a search can test at each hop."""
         match listed:
             case s.FunctionCall("nodes" | "relationships", (s.Variable(path),)):
                 name = derived_name(path, _ELEMENT_NUMBER)
@@ -237,7 +237,7 @@ class Canonicalizer:
 
 
 def _as_existence(test: s.Binary) -> s.Expression:
-    """Write ``COUNT { pattern } > 0`` and its like as EXISTS, which ends at the first match."""
+    """Rewrite tests like ``COUNT { pattern } > 0`` as EXISTS, which stops at the first match."""
     match test:
         case s.Binary(operator, s.PatternCount(patterns, where), s.Literal(bound)):
             if type(bound) is int and (operator, bound) in _EXISTENCE:

@@ -53,6 +53,6 @@ class VariableTable:
             self._entities.append(identity)
 
     def note_deletion(self) -> None:
-        """Record that the entities in all variables so far may be deleted from here on."""
+        """Forget the kinds of all entity and path variables so far, as they may now be deleted."""
         self.surviving_types.update(dict.fromkeys(self._entities, ANY))
         self._entities.clear()

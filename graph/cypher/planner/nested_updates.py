@@ -1,4 +1,4 @@
-"""Rewrites SET and REMOVE of a part of a property into ``entity += map``, which operators know.
+"""Rewrites SET and REMOVE of a nested property as ``entity += map``, which operators support.
 
 ``SET n.address.city = $c, n.address.zip = $z`` becomes::
 

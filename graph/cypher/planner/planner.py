@@ -1,10 +1,10 @@
-"""From a query to a physical plan: bind it, rewrite its logical plan, and choose steps for that.
+"""Turns a query into a physical plan: binds it, optimizes it, and chooses the physical steps.
 
 The planner tracks the bound variables and their column types beside the growing plan. Steps that
 write consume their input first, so a plan never sees half of a clause's effects.
 
-Planning needs statistics and the list of indexes, so a plan belongs to a root's schema; the
-engine plans again when that changes. Rewrites of whole physical plans are in ``rules/``.
+Planning needs statistics and the list of indexes, so a plan is valid for one schema. The engine
+plans again when the schema changes. Rewrites of whole physical plans are in ``rules/``.
 """
 
 from __future__ import annotations
@@ -77,11 +77,11 @@ def _with_sort_keys(statistics: Statistics, query: BoundQuery) -> Statistics:
 def plan_pipeline(
     context: PlannerContext, pipeline: logical.Pipeline, scope: Scope, imported: Scope, kept: Names
 ) -> PlannedQuery:
-    """The physical plan for rows with the variables ``scope``.
+    """Optimize a logical pipeline and build its physical plan. ``scope`` describes its input.
 
     Args:
-        imported: the variables from around a subquery, which any of its operators can read.
-        kept: the variables that the caller reads of a pipeline without RETURN.
+        imported: a subquery's outer variables, which any of its operators can read.
+        kept: the variables that the caller still needs after a pipeline without RETURN.
     """
     columns = pipeline.columns
     needed = kept.union(columns or ())
@@ -161,7 +161,10 @@ def _by_length(
 
 
 def _distinct_reads(readers: Sequence[logical.LogicalOperator]) -> Names:
-    """The variables that the next operators read, if these ignore duplicate rows; else none."""
+    """Return the variables that a following DISTINCT or duplicate-insensitive grouping reads.
+
+    The result is empty if ``readers`` does not begin with such an operation.
+    """
     match readers:
         case [logical.Deduplication() as first, *_]:
             return first.reads

@@ -29,7 +29,7 @@ SAMPLED_VALUE = f"{HIDDEN}sampled"
 
 @dataclass(frozen=True, slots=True)
 class IndexProbe:
-    """The number of entries in a range of an index."""
+    """Asks for the number of entries in a range of an index."""
 
     entity: str
     label: str
@@ -39,7 +39,10 @@ class IndexProbe:
 
 @dataclass(frozen=True, slots=True)
 class SampleProbe:
-    """The number of entities whose property passes a test of the variable ``SAMPLED_VALUE``."""
+    """Asks for the number of entities whose property ``key`` passes ``test``.
+
+    The test reads the property's value as the variable ``SAMPLED_VALUE``.
+    """
 
     entity: str
     label: str | None
@@ -49,13 +52,14 @@ class SampleProbe:
 
 @dataclass(frozen=True, slots=True)
 class ListProbe:
-    """The length of a list."""
+    """Asks for the length of the list ``members``."""
 
     members: s.Expression
 
 
 Probe = IndexProbe | SampleProbe | ListProbe
-# Gives None for a size that cannot be known before the statement runs.
+# A function that answers a probe. It returns None for a size that cannot be known before the
+# statement runs.
 Measure = Callable[[Probe], float | None]
 
 

@@ -2,7 +2,7 @@
 
 A count of each type is not enough to tell how many rows an expansion gives: a country has thousands
 of inhabitants, and an inhabitant lives in one country. The sample is spread over all ids, and a
-label with few nodes is looked at whole.
+label with few nodes is read completely.
 """
 
 from __future__ import annotations
@@ -79,7 +79,7 @@ _KNOWN: WeakKeyDictionary[object, _Known] = WeakKeyDictionary()
 
 
 def _known_of(root: GraphReads) -> _Known:
-    """The samples of earlier statements, if the graph is large and has changed little since."""
+    """Return a large graph's cached samples if it has changed little, or else an empty cache."""
     if root.restrictions is not None or root.relationship_count < _KEPT_RELATIONSHIPS_MIN:
         return _Known(())
     counts = root.node_count, root.next_node_id, root.relationship_count, root.next_relationship_id
@@ -90,7 +90,7 @@ def _known_of(root: GraphReads) -> _Known:
 
 
 class Sample:
-    """Sampled averages of one root, computed lazily. No average is ever 0."""
+    """Lazily computes sampled statistics of one graph version. No average is ever 0."""
 
     __slots__ = ("_degrees", "_known", "_nodes", "_root", "_values")
 
@@ -100,7 +100,7 @@ class Sample:
         self._known, self._degrees = _known_of(root), dict[Way, IntArray]()
 
     def degree(self, label: str | None, types: tuple[str, ...], direction: str) -> float:
-        """Relationships that a node with the label has on average.
+        """Estimate the average degree of the nodes with a label.
 
         Without a label, the average covers only nodes that have such relationships, since a query
         expands from those. Empty ``types`` means all. ``direction`` is ``out``, ``in`` or ``both``.
@@ -199,7 +199,7 @@ class Sample:
         return self._degrees[way]
 
     def _ends(self, way: Way) -> IntArray:
-        """The neighbours of the first few nodes of the sample."""
+        """Expand the sampled nodes, and return at most ``_RELATIONSHIPS_MAX`` of the neighbours."""
         degrees = self._degrees_along(way)
         nodes, totals = self._of(way[0])[degrees > 0], degrees[degrees > 0].cumsum()
         if not len(nodes):
@@ -208,14 +208,14 @@ class Sample:
         return self._root.expand(few, way[2], way[1] or None)[2][:_RELATIONSHIPS_MAX]
 
     def few_values(self, entity: str, label: str | None, key: str) -> bool:
-        """Whether the nodes of a label, or relationships of a type, share few values of a key."""
+        """Whether the property ``key`` has few distinct values in a sample of a label or type."""
         is_node, root = entity == "node", self._root
         ids = self._of(label) if is_node else root.scan_relationships(label, 0, _NODES_MAX)[0]
         counts = self._value_counts(ids, key, is_node)
         return len(counts) * _COMMON_ROWS <= sum(counts)
 
     def values(self, entity: str, label: str | None, key: str) -> tuple[float, float]:
-        """The share of the entities that have the key, and their estimated distinct values."""
+        """Estimate the fraction of entities with a property, and its number of distinct values."""
         if (entity, label, key) not in self._values:
             ids, total = self._holders(entity, label, key)
             found = self._value_counts(ids, key, entity == "node")
@@ -224,7 +224,7 @@ class Sample:
         return self._values[entity, label, key]
 
     def some_holders(self, entity: str, label: str | None, key: str) -> tuple[IntArray, int]:
-        """A sample of the entities on which to test a key, and the number of all of them."""
+        """Return sampled ids on which to test a predicate on ``key``, and the population size."""
         root, (ids, total) = self._root, self._holders(entity, label, key)
         if entity != "node":
             return ids, total
@@ -238,7 +238,10 @@ class Sample:
         return ids, total
 
     def _holders(self, entity: str, label: str | None, key: str) -> tuple[IntArray, int]:
-        """The entities whose values of a key are sampled, and the number of all such entities."""
+        """Sample the entities of a label or type. Return their ids and the population size.
+
+        The sample is smaller if the property ``key`` may have large values.
+        """
         counts, is_node = counts_of(self._root), entity == "node"
         if label is None:
             ids, total = self._of(None), counts.node_count
@@ -289,5 +292,5 @@ def _distinct(counts: list[int], sampled: float) -> float:
 
 
 def _average(total: float, count: int) -> float:
-    """An average over a sample that is never 0, since the sample may have missed some."""
+    """Return ``total / count``, but never 0, since a sample may have missed rare cases."""
     return max(total, 0.5) / max(count, 1)

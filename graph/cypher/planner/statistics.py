@@ -1,4 +1,4 @@
-"""The planner's statistics of a root, and the coarse graph size that invalidates cached plans."""
+"""Collects a graph's statistics for the planner, and the coarse size that invalidates plans."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def noting_counts(statistics: Statistics, asked: set[Counted]) -> Statistics:
 
 
 def statistics_of(root: GraphReads, measure: Measure = not_measured) -> Statistics:
-    """Counts and indexes of a root at this moment."""
+    """Build the planner's ``Statistics`` for the graph version ``root``."""
     counts = counts_of(root)
 
     @cache
@@ -90,7 +90,7 @@ def statistics_of(root: GraphReads, measure: Measure = not_measured) -> Statisti
 
 
 def graph_magnitude(root: GraphReads, counted: tuple[Counted, ...]) -> Hashable:
-    """A coarse size of a root's graph, which changes when its plans should be made anew.
+    """Return a coarse measure of a graph's size. Statements are planned again when it changes.
 
     Small graphs of similar size share their plans. A large graph has its own plans, since its
     labels may be distributed quite differently, and a bad plan would be expensive. For the same

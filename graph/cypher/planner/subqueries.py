@@ -28,7 +28,7 @@ __all__ = ["applied", "plan_call", "plan_foreach"]
 
 
 def plan_call(context: PlannerContext, plan: p.Plan, join: DependentJoin, scope: Scope) -> Planned:
-    """The plan of CALL on top of ``plan``."""
+    """Plan a ``CALL { }`` subquery on top of ``plan``."""
     imports = {name: scope[name] for name in join.imports if name in join.reads}
     plan, branches, values = context.with_values(plan, join.branches, imports)
     imports |= values
@@ -82,7 +82,7 @@ def _folded(pipeline: Pipeline) -> Pipeline:
 def plan_foreach(
     context: PlannerContext, outer: Planned, elements: Planned, clauses: tuple[s.Clause, ...]
 ) -> p.Plan:
-    """The plan of FOREACH on top of ``outer``, given the plan of the ``elements`` for one row."""
+    """Plan a FOREACH on top of ``outer``. ``elements`` is the plan that unwinds its list."""
     pipeline = _folded(pipeline_of(clauses, elements[1], (), context.fresh))
     with context.for_each_row(outer[0]), context.for_each_row(elements[0]):
         body = context.plan_pipeline(context, pipeline, elements[1], {}, frozenset()).plan

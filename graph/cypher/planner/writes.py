@@ -16,7 +16,7 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["plan_create", "plan_delete", "plan_merge", "plan_update"]
 
-# The vectorized forms of MERGE, by the numbers of nodes and relationships that it would create.
+# The vectorized forms of MERGE, keyed by the numbers of (nodes, relationships) that it may create.
 _FAST_WAYS = {(1, 0): "node", (0, 1): "relationship", (1, 1): "neighbour"}
 
 
@@ -134,7 +134,7 @@ def plan_delete(context: PlannerContext, plan: p.Plan, clause: s.Delete, scope: 
 
 def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Scope) -> Planned:
     """Plan a MERGE: vectorized if the order of the rows cannot matter, and otherwise row by row."""
-    # With a name for everything, the search and the creation bind the same columns.
+    # Name all anonymous elements, so that matching and creating bind the same columns.
     plan, pattern = context.lift(plan, context.named(clause.pattern), scope)
     scope_in = scope | dict.fromkeys(_read_by(pattern) - scope.keys())
     created = _Created(context, scope)
@@ -153,7 +153,7 @@ def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Sc
 
 
 def _fast_way(merge: p.Merge, scope: Scope) -> str:
-    """Which vectorized form a MERGE can use: see ``plan.Merge``.
+    """Choose the vectorized form of a MERGE (see ``plan.Merge``). An empty string means none.
 
     These forms look up all rows at once, and then create the missing entities. That equals running
     row by row if ON CREATE and ON MATCH cannot change a later row's match, and if the pattern's
@@ -200,7 +200,10 @@ def _fast_way(merge: p.Merge, scope: Scope) -> str:
 
 
 def _may_change(tree: object, keys: set[str]) -> frozenset[str]:
-    """The variables that a tree uses as a whole, or of which it reads one of ``keys``."""
+    """Return the variables through which a tree could see a write to the properties ``keys``.
+
+    These are the variables that it uses whole, or from which it reads one of those properties.
+    """
 
     def visit(node: object) -> s.Literal | None:
         if isinstance(node, s.Property) and isinstance(node.subject, s.Variable):

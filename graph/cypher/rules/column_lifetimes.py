@@ -52,7 +52,7 @@ def column_lifetimes(plan: p.Plan, names: Iterable[str]) -> p.Plan:
 
 
 def _pruned(plan: p.Plan, needed: Names) -> tuple[p.Plan, Names]:
-    """The pruned plan, and the columns that it needs from its lowest step."""
+    """Drop the columns that ``needed`` does not require. Also return the needed input columns."""
     first, chain = split_chain(plan)
     kept: list[p.Step] = []
     for whole in reversed(chain):

@@ -1,4 +1,4 @@
-"""Consecutive CREATE clauses become one: one write set for all of them.
+"""Merges consecutive CREATE clauses into one step, so that they share one write set.
 
 ``CREATE (a:User) CREATE (a)-[:WROTE]->(b)``::
 

@@ -527,7 +527,7 @@ def _helps_few_rows(rows: _WeightedPlan, reader: p.Plan) -> bool:
 
 
 def _counted_variable(item: p.AggregateItem) -> str | None:
-    """The variable ``x`` of ``count(x)``."""
+    """Return ``x`` if the aggregate is ``count(x)`` of a variable, without DISTINCT; else None."""
     if item.function != "count" or item.distinct or not item.arguments:
         return None
     return item.arguments[0].name if isinstance(item.arguments[0], s.Variable) else None
@@ -543,7 +543,7 @@ def _stops_sooner(listing: p.Plan, counting: p.Plan) -> bool:
 
 
 def _has_cycle(step: p.Plan) -> bool:
-    """Whether a step counts a pattern that has a cycle, in itself or in one of its terms."""
+    """Whether a step counts a pattern with a cycle in any of its inclusion-exclusion terms."""
     if not isinstance(step, p.CountMatches):
         return False
     places = {name: place for place, name in enumerate(step.pattern.nodes)}

@@ -22,9 +22,10 @@ __all__ = ["count_store"]
 
 
 def count_store(plan: p.Plan) -> p.Plan:
-    """``Aggregation(count(*), Scan(Argument))`` becomes ``CountStore``, one for each count.
+    """Replace counts over a bare scan by ``CountStore`` steps, one for each count.
 
-    So does ``COUNT { (:Label) }``, and a count beside constants: ``RETURN 'users', count(n)``.
+    This also covers ``COUNT { (:Label) }``, and constant grouping keys, as in
+    ``RETURN 'users', count(n)``.
     """
     if isinstance(plan, p.RollUp) and plan.mode == "count":
         rows = p.AggregateItem(plan.name, "count", (), False)
@@ -44,7 +45,7 @@ def count_store(plan: p.Plan) -> p.Plan:
 
 
 def _stored(plan: p.Aggregation) -> p.CountStore | None:
-    """The counts of an aggregation, if the store keeps all of them."""
+    """Build ``CountStore`` steps for an aggregation, if the store maintains all of its counts."""
     match chain_of(plan.input):
         case [p.Argument(), p.AllNodesScan() | p.NodeLabelScan() | p.RelationshipScan() as scan]:
             own = Variable(scan.variable)

@@ -95,7 +95,7 @@ class Gathered:
         return True
 
     def _seek(self, step: p.IndexSeek) -> bool:
-        """Absorb an index lookup that binds a node before the expansions reach it, as filters."""
+        """Add an index lookup of a node to the pattern, as a label and filters on that node."""
         name = step.variable
         if step.entity != "node" or free_variables(step.values) or any(map(is_path, step.keys)):
             return False
@@ -182,7 +182,7 @@ def _can_follow(link: p.Link, reached: set[str]) -> bool:
 
 
 def _unequal(test: Expression) -> list[str]:
-    """The variables of ``a <> b``, or of the same test of their ids."""
+    """Return the variables of ``a <> b`` or ``id(a) <> id(b)``, or [] for other predicates."""
     if isinstance(test, Binary) and test.operator == "<>":
         return [*equated(replace(test, operator="="))]
     return []

@@ -35,7 +35,7 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP
 
 __all__ = ["divided", "is_pure", "is_row_by_row"]
 
-# Whether a constraint keeps a property unique among the nodes with a label.
+# A function of (label, key) that says whether a uniqueness constraint covers that property.
 IsUnique = Callable[[str, str], bool]
 # The columns that identify the scanned node. Each maps to None if it holds the node itself, or else
 # to the key of the unique property that it holds.
@@ -52,7 +52,7 @@ _LINEAR += (p.AsEntity, p.BuildPath, p.Degree, p.Expand, p.Repeat, p.StepNodes, 
 
 
 def is_pure(plan: p.Plan) -> bool:
-    """Whether a plan gives the same rows wherever and however often it runs on one root."""
+    """Whether a plan is read-only and deterministic, so that any process may run or rerun it."""
     return not is_random(plan) and not writes(plan)
 
 
@@ -113,7 +113,7 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
 
 
 def _first_scan(chain: list[p.Step]) -> int | None:
-    """The place of the step that finds the first nodes or relationships, if it may find many."""
+    """Return the position of the first scan or lookup, if it can be split into id ranges."""
     place = next((at for at, step in enumerate(chain) if not isinstance(step, _CHEAP)), None)
     step = None if place is None else chain[place]
     if isinstance(step, _LOOKUPS):

@@ -1,4 +1,4 @@
-"""Where duplicates do not matter, a pattern of several relationships only needs its ends.
+"""Finds only the distinct end nodes of a chain of expansions, if duplicates do not matter.
 
 ``MATCH (a:User {id: $id})-[q]->(x)-[r]->(y)-[s]->(b) RETURN DISTINCT b``::
 

@@ -43,7 +43,7 @@ from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["index_order"]
 
-# Steps whose rows each come from one input row, in no certain order.
+# Steps that derive each output row from one input row, but may reorder the rows.
 _ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.VariableExpand)
 # These steps keep state across their whole input, so they cannot run chunk by chunk.
 _SPANNING = (p.Cartesian, p.Distinct, p.HashJoin)
@@ -116,7 +116,7 @@ class _IndexOrderRule:
         return p.Limit(source, plan.limit, plan.skip, rows=plan.rows)
 
     def _extremes(self, plan: p.Aggregation) -> p.Plan:
-        """Serve an aggregation of only ``min`` and ``max`` from the ends of indexes."""
+        """Answer ``min`` and ``max`` aggregates by ordered index scans that stop at one row."""
         if plan.keys or not plan.aggregates or is_random(plan.input):
             return plan
         if any(item.function not in ("min", "max") for item in plan.aggregates):

@@ -151,6 +151,6 @@ def _by_parts(fold: Reduce, path: p.BuildPath, lists: set[str]) -> Expression:
 
 
 def _lengths_of(path: p.BuildPath) -> list[Expression]:
-    """The ways to write the length of a path."""
+    """Return the equivalent expressions ``length(p)`` and ``size(relationships(p))``."""
     whole = Variable(path.variable)
     return [call("length", whole), call("size", call("relationships", whole))]

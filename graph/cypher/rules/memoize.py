@@ -1,4 +1,4 @@
-"""Steps that depend on a few columns run once for each distinct value of those.
+"""Caches the results of expensive steps, keyed by the few input columns that they read.
 
 ``MATCH (u:User {id: $id})-[:KNOWS]->(f) OPTIONAL MATCH (f)-[:WROTE]->(p) WHERE p.at > 3 RETURN
 p``::
@@ -123,7 +123,7 @@ class _ChainPrefix:
 
 
 def _is_safe(test: Expression) -> bool:
-    """Whether a predicate is cheap, and cannot fail if its variables have properties."""
+    """Whether a predicate is simple, and cannot fail provided that its variables are entities."""
     types = dict.fromkeys(free_variables(test), NODE)
     return is_simple(test) and not predicate_can_fail(test, types)
 
@@ -133,7 +133,7 @@ def _share(step: p.Step) -> float:
 
 
 def _work(step: p.Step) -> float:
-    """The rows that a step is expected to handle for one input row."""
+    """Estimate how many rows a step processes per input row."""
     if isinstance(step, _JOINS):
         tested = sum(each.input.rows for each in chain_of(step.inner) if type(each) is p.Filter)
         return float(work_of(step.inner) + tested)

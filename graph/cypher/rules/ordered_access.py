@@ -47,7 +47,8 @@ class LeafRequirements:
     """The order, filters and limits that the plan above requires of a leaf.
 
     Attributes:
-        order: the keys to sort by, each with whether it descends; None stands for any other value.
+        order: pairs of a property key and a flag for descending. The key is None for a sort key
+            that is not a property of the leaf's variable.
         filters: predicates that the leaf's rows must pass.
         known: variables that are bound before the leaf.
         limited: only the first rows are needed.
@@ -95,7 +96,7 @@ def ordered_access(
 
 
 def _branches(tests: Conditions, keys: Sequence[str]) -> tuple[p.KeyRange, ...]:
-    """The ranges of the branches of the first OR that narrows an index on ``keys``."""
+    """Return one index range per branch of the first OR that narrows a scan on ``keys``."""
 
     def branch(*way: Expression) -> p.KeyRange:
         guard = all_of(filter(tests.knows, way))
@@ -164,7 +165,7 @@ def _timing(leaf: p.Plan) -> p.Timing:
 
 
 def _asks_as_much(scan: p.IndexRange, leaf: p.IndexRange | p.IndexSeek) -> bool:
-    """Whether ``scan`` gives no rows that a lookup would have removed."""
+    """Whether ``scan`` is at least as restrictive as the lookup ``leaf`` that it would replace."""
     if not {*ensured_by(scan)} >= {*ensured_by(leaf)}:
         return False
     if isinstance(leaf, p.IndexSeek):

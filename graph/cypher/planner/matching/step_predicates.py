@@ -1,8 +1,9 @@
-"""A predicate on all relationships or nodes of a path is tested at each step of the path.
+"""Pushes predicates on all nodes or relationships of a path down into each hop of the search.
 
 With ``WHERE all(r IN relationships(p) WHERE r.open)`` no trail is followed beyond a relationship
 that fails. And the predicate no longer needs the path, so ``rules/paths/`` may apply. In the same
-way ``WHERE length(p) <= $depth`` ends the trails, since a pattern's bounds cannot be parameters.
+way ``WHERE length(p) <= $depth`` limits the depth of the search. Users write that because a
+pattern's bounds cannot be parameters.
 
 If ``all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)`` is false for a part of a path, it
 is false for the whole path. So each new step is compared with the previous one. The list ``s`` may
@@ -75,7 +76,10 @@ def move_into_steps(
 
 
 def of_each_element(graph: PatternGraph, test: s.Expression) -> list[s.Expression]:
-    """Split an ``all()`` over a short, fixed path into one test per element, if none can fail."""
+    """Split an ``all()`` over a short fixed-length path into one test per node or relationship.
+
+    The predicate stays whole if one of these tests could raise an error.
+    """
     if not isinstance(test, s.Quantifier) or test.quantifier != "all":
         return [test]
     singles = {edge.variable for edge in graph.edges if not (edge.many or edge.searched)}
@@ -161,7 +165,7 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
 
 
 def _relative_to_size(test: s.Expression, edge: Edge) -> s.Expression:
-    """Write a quantifier's ``range(0, 3)`` as ``range(0, size(r) - 2)``, if the edge is ``r*5``."""
+    """Rewrite a quantifier's ``range(0, 3)`` as ``range(0, size(r) - 2)`` for an edge ``r*5``."""
     match test:
         case s.Quantifier(source=s.FunctionCall("range", (low, s.Literal(int(high))))):
             if edge.minimum == edge.maximum:
@@ -174,7 +178,11 @@ def _relative_to_size(test: s.Expression, edge: Edge) -> s.Expression:
 def _inner_tests(
     test: s.Expression, paths: list[_Lists], column: str, end: str
 ) -> list[s.Expression]:
-    """The tests on a step's ``column`` implied by a quantifier over a path's inner nodes."""
+    """Derive a per-hop test from an ``all()`` over a slice such as ``nodes(p)[1..-1]``.
+
+    The test reads the node in ``column``. The node ``end``, where the expansion starts, always
+    passes.
+    """
     match test:
         case s.Quantifier(
             "all",
@@ -201,7 +209,10 @@ def _prefix_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
 
 
 def _pair_tests(test: s.Expression, lists: _Lists) -> list[s.Expression]:
-    """The tests on consecutive elements implied by a quantifier over all list positions."""
+    """Derive a per-hop test from ``all(i IN range(...) WHERE s[i].at < s[i + 1].at)``.
+
+    Returns an empty list unless the range covers exactly the consecutive pairs of a path's list.
+    """
     match test:
         case s.Quantifier("all", name, s.FunctionCall("range", (s.Literal(int(low)), last))):
             size, high = _shifted(last)
@@ -237,7 +248,7 @@ def _shifted(value: s.Expression) -> tuple[s.Expression, int]:
 
 
 def _source(listed: s.Expression) -> s.Expression:
-    """The source of a comprehension without a filter; any other expression unchanged."""
+    """Return ``list`` for ``[x IN list | value]``, and any other expression unchanged."""
     if isinstance(listed, s.ListComprehension) and listed.predicate is None:
         return listed.source
     return listed

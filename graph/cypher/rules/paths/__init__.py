@@ -1,1 +1,1 @@
-"""Derives what a statement needs of its paths, and chooses the method that finds it."""
+"""Rules that find out how a statement uses its paths, and choose a path algorithm for that."""

@@ -1,4 +1,4 @@
-"""A collected list that a statement uses only as a set needs each end of the paths only once.
+"""Deduplicates the end nodes of paths before a ``collect`` whose list is only used as a set.
 
 ``MATCH (a)-[*]->(x) WITH collect(x) AS old MATCH (y) WHERE NOT y IN old`` gets a DISTINCT before
 its aggregation, so that a search can replace the listing. The DISTINCT compares only the nodes at
@@ -79,7 +79,7 @@ def _is_made_of(value: s.Expression, lists: Names) -> bool:
 
 
 def _read_as_lists(values: tuple[object, ...], lists: Names) -> Names:
-    """Those of the columns ``lists`` that some expressions read in another way than as a set."""
+    """Return the columns among ``lists`` whose order or duplicates ``values`` may observe."""
 
     def without_sets(part: object) -> object:
         match part:

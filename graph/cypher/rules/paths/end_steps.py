@@ -1,4 +1,4 @@
-"""If a statement reads only the first or the last step of a path, that step is matched by itself.
+"""Splits off the first or last hop of a path, if a statement reads only that hop.
 
 ``(a)-[r*]->(b)`` with ``last(r)`` becomes ``(a)-[*0..]->()-[e]->(b)`` with ``e``. The rest of the
 path is then unused, and need not be enumerated. If a statement reads only the length of each path,

@@ -86,7 +86,7 @@ def _is_assigned_once(value: s.Expression, readers: Sequence[p.Plan]) -> bool:
 
 
 def _conditions(readers: Sequence[p.Plan], names: set[str]) -> Iterator[s.Expression]:
-    """The predicates that all rows must pass, as long as the columns ``names`` are unchanged."""
+    """Yield the predicates of the leading row-wise steps, until one reassigns any of ``names``."""
     for step in takewhile(_is_plain, readers):
         if names & assigned_by(step):
             return

@@ -75,7 +75,8 @@ __all__ = ["path_methods"]
 
 # With fewer input rows than this, each row gets its own search, which may then end early.
 _MANY_ROWS = 16
-# From this number of pairs on, their shortest paths are listed by searches that run together.
+# With at least this many pairs of end nodes, all their shortest paths are listed by batched
+# searches, rather than summarised or ranked.
 _FEW_PAIRS = 8
 
 # A plan, and the steps above it (its *readers*), the lowest first.
@@ -83,7 +84,7 @@ _Rewritten = tuple[p.Plan, list[p.Plan]]
 
 
 def path_methods(plan: p.Plan, one_row: bool) -> p.Plan:
-    """The plan with the cheapest method for each expansion of variable length.
+    """Choose the cheapest algorithm for each variable-length expansion in a plan.
 
     ``one_row`` says whether the plan begins with a single row.
     """
@@ -159,7 +160,10 @@ class _MethodChooser:
         return (step, readers) if split is None else (step.input, split)
 
     def _of_all_shortest(self, search: p.ShortestPath, readers: list[p.Plan]) -> _Rewritten | None:
-        """Summarise or rank all shortest paths between two nodes, of which a grid has billions."""
+        """Aggregate or rank all shortest paths between two nodes without listing them.
+
+        In a grid, there can be billions of such paths.
+        """
         step = as_expansion(search, search.relationship or self._fresh(f"{p.HIDDEN}steps"))
         if step is None or step.is_short or step.input.rows * outer_rows(readers) >= _FEW_PAIRS:
             return None
@@ -227,7 +231,7 @@ def _rejoined(rewritten: list[p.Plan], rest: list[p.Plan]) -> list[p.Plan]:
 
 
 def _suits_sort(needs: PathNeeds, top: p.Top) -> bool:
-    """Whether a ``PathSummary`` suits an ORDER BY with LIMIT, although it cannot use the limit."""
+    """Whether a ``PathSummary`` may feed an ORDER BY with LIMIT, whose limit it cannot use."""
     sums = [m for m in needs.measures if m.fold != p.PATH_LENGTH and m.fold.operator in ("+", "*")]
     # Descending order is excluded, because it puts null first, whereas ``max`` ignores null.
     return all(each.wanted is not p.Wanted.EACH and not top.items[0][1] for each in sums)

@@ -1,4 +1,4 @@
-"""Derives what a statement needs of the paths of an expansion.
+"""Derives which facts about an expansion's paths a statement needs, such as the minimum cost.
 
 The analysis walks from the aggregation or DISTINCT down to the expansion, and records what is
 ``Wanted`` of each column. For example, ``min(x)`` needs only the least ``x``. The need for a
@@ -116,7 +116,7 @@ def _steps_suffice(uses: PathUses, *, counts: bool) -> bool:
     step, lists = uses.expansion, [*map(s.Variable, uses.step_lists)]
     unwinds = [each for each in uses.bare if isinstance(each, p.Unwind) and each.source in lists]
     *earlier, consumer = uses.bare
-    # The summary itself applies the filters of the target that come first.
+    # Skip the leading filters on the target node, which the ``PathSummary`` applies itself.
     later = [*dropwhile(lambda each: isinstance(each, (p.Filter, p.SemiApply)), earlier)]
     reads_target = not step.into and step.target in needed_below([*later, consumer])
     elements = {*uses.unwound, *([step.target] if reads_target else [])}

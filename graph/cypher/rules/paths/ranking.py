@@ -1,4 +1,4 @@
-"""ORDER BY a length or a cost with a LIMIT needs only the best paths, and so does a lone ``min``.
+"""Finds only the best paths for ORDER BY length or cost with LIMIT, or for a single ``min``.
 
 The later steps stay unchanged, so they still compute the costs and sort by them. The expansion only
 omits the paths that cannot be among the first rows. To know when it has enough paths, it tests them
@@ -88,9 +88,9 @@ def ranked(
 def first_paths(
     step: p.VariableExpand, readers: Sequence[p.Plan], fresh: Callable[[str], str]
 ) -> p.Plan | None:
-    """Below a LIMIT without an order, find the shortest paths to a bound target.
+    """For a LIMIT without ORDER BY and a bound target, search for the shortest paths.
 
-    A listing would try ever more paths that are too short before it arrives at a distant target.
+    Plain enumeration would try a huge number of shorter paths before it reaches a distant target.
     """
     passed, limit = until_consumer(readers)
     if not isinstance(limit, p.Limit) or limit.limit is None or not step.into or step.minimum > 1:
@@ -203,7 +203,7 @@ def filters_of_target(step: p.VariableExpand, readers: Sequence[p.Plan]) -> list
 
 
 def _without_regrouping(step: p.VariableExpand, readers: Sequence[p.Plan]) -> Sequence[p.Plan]:
-    """Read ``UNWIND relationships(p) AS r WITH p, sum(r.km)`` as a projection with ``reduce``."""
+    """Rewrite ``UNWIND relationships(p) AS r WITH p, sum(r.km)`` as a ``reduce`` over the path."""
     passed, consumer = until_consumer(readers)
     match passed, consumer:
         case (

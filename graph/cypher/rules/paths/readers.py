@@ -1,8 +1,9 @@
-"""The steps that read the rows of an expansion, up to the one that reduces them.
+"""Analyzes the plan steps above an expansion, up to the one that aggregates or limits its rows.
 
 The *readers* of a step are the steps above it, the lowest first. Where they leave an inner plan,
 the list has an ``Exit``, and goes on with the outer plan. The *consumer* is the first reader that
-does not take each row by itself. It decides whether duplicates matter.
+does not process each row independently, such as an aggregation. It decides whether duplicates
+matter.
 """
 
 from __future__ import annotations
@@ -39,14 +40,14 @@ class Exit(p.Plan):
 
 
 def ignores_duplicates(plan: p.Plan) -> bool:
-    """Whether a step gives the same rows, however often each row of its input comes."""
+    """Whether duplicate input rows have no effect on a step's output."""
     if isinstance(plan, p.Aggregation):
         return not any(map(heeds_duplicates, plan.aggregates)) and not tells_duplicates_apart(plan)
     return isinstance(plan, p.Distinct)
 
 
 def ignores_order(plan: p.Plan) -> bool:
-    """Whether a step reduces its input to one row of counts, totals and extremes."""
+    """Whether a step is an ungrouped aggregation whose functions do not depend on row order."""
     if not isinstance(plan, p.Aggregation) or plan.keys:
         return False
     return all(item.function in ("avg", "count", "max", "min", "sum") for item in plan.aggregates)

@@ -1,4 +1,4 @@
-"""Where only the ends of paths matter, a search finds them (``operators/paths/reach.py``)."""
+"""Uses a reachability search (``operators/paths/reach.py``) where only end nodes matter."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _MINIMUM_MAX = 16
 
 
 def searched(step: p.VariableExpand, needs: PathNeeds, readers: list[p.Plan]) -> p.Plan | None:
-    """A search for the ends of the paths, if that is enough and is likely to beat the listing."""
+    """Replace an expansion by a reachability search, if that suffices and is likely faster."""
     if not needs.is_reachability or not _search_pays(step):
         return None
     length = needs.measures[0].name if needs.measures else None
@@ -75,7 +75,7 @@ def _search_pays(step: p.VariableExpand) -> bool:
         return False
     if step.ends_like_walks:
         return not step.into or step.maximum is None or step.maximum > 1
-    # Each relationship of the lower bound takes another round of searches.
+    # Each hop of the minimum length costs another round of searches.
     is_short = step.is_short and (step.maximum or 0) <= step.minimum + 1
     return step.minimum <= _MINIMUM_MAX and not is_short
 

@@ -1,4 +1,4 @@
-"""Recognizes how other steps relate to an expansion: they extend it, close a cycle, or meet it."""
+"""Recognizes steps that continue an expansion's path, close a cycle with it, or share its end."""
 
 from __future__ import annotations
 
@@ -46,7 +46,11 @@ def _allows(step: p.VariableExpand, other: _Link) -> bool:
 
 
 def _along(step: p.VariableExpand, other: _Link) -> tuple[str | None, str | None] | None:
-    """Return the ends of ``other`` in the direction of ``step``, if ``step`` allows its hops."""
+    """Return the two end nodes of ``other``, ordered in the direction that ``step`` follows.
+
+    Returns None if either is undirected, or if ``other`` can match relationships that ``step``
+    cannot.
+    """
     if s.Direction.BOTH in (step.direction, other.direction) or not _allows(step, other):
         return None
     is_same = other.direction is step.direction
@@ -123,7 +127,7 @@ def closing_cycles(test: p.SemiApply) -> p.SemiApply:
 
 
 def _required_link(test: p.SemiApply) -> p.Plan | None:
-    """The single expansion between two bound nodes that a row must have to pass an EXISTS."""
+    """Return an EXISTS test's inner plan, if that is one expansion between two bound nodes."""
     link = test.inner
     if test.negated or not isinstance(link, (p.Expand, p.VariableExpand)):
         return None
@@ -131,7 +135,7 @@ def _required_link(test: p.SemiApply) -> p.Plan | None:
 
 
 def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:
-    """The test that the bound nodes of an expansion lie on a cycle."""
+    """Build the ``OnCycle`` filter for the bound nodes of an expansion, on top of ``below``."""
     source, target, rows = step.source, step.target if step.into else step.source, below.rows
     return p.OnCycle(
         below, source, target, step.types, step.direction, step.reverse, step.test, rows=rows
@@ -139,7 +143,7 @@ def cycle_test(step: p.VariableExpand, below: p.Plan) -> p.OnCycle:
 
 
 def partner_of(step: p.VariableExpand, other: p.VariableExpand) -> str | None:
-    """The bound node ``b``, if two plain expansions are ``(a)-[*]->(x)<-[*]-(b)``."""
+    """If two expansions form ``(a)-[*]->(x)<-[*]-(b)``, return the bound node ``b``, else None."""
     if not other.into or step.into or step.distinct_from:
         return None
     partner, end = _along(step, other) or (None, None)

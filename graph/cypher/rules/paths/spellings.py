@@ -63,7 +63,7 @@ class PathScope:
 
     @property
     def names(self) -> set[str]:
-        """The columns that cannot be made without the path."""
+        """All columns whose values require the expansion's path to be built."""
         return {*self.lists, *self.paths, *self.longer}
 
     def list_of(self, value: s.Expression) -> PathList | None:
@@ -109,7 +109,7 @@ class PathScope:
         return None
 
     def _per_step(self, value: s.Expression) -> s.Literal | None:
-        """The number that each step adds to an expression such as ``30 * length(p)``."""
+        """Return the constant per hop: 30 for ``30 * length(p)``, and 1 for ``length(p)``."""
         match value:
             case s.FunctionCall() if self.fold_of(value) == p.PATH_LENGTH:
                 return _ONE
@@ -188,7 +188,7 @@ class PathScope:
         return replace(fold, at_target=(operand,)) if self._is_known((operand,)) else None
 
     def _is_known(self, values: tuple[s.Expression | None, ...]) -> bool:
-        """Whether the expansion itself can evaluate these expressions from a later step."""
+        """Whether these expressions of a later step can already be evaluated in the expansion."""
         names = free_variables(values) - {ELEMENT.name}
         if self.is_outside and not names <= {self.expansion.source, self.expansion.target}:
             return False
@@ -210,7 +210,10 @@ def _may_be_number(value: s.Expression) -> bool:
 
 
 def _update_of(body: s.Expression, total: s.Variable) -> _AccumulatorUpdate | None:
-    """How the body of a ``reduce`` combines the accumulator with a value that does not read it."""
+    """Split a ``reduce`` body such as ``total + r.km`` into its operator and its operand.
+
+    Returns None if the body has no such form, or if the operand also reads the accumulator.
+    """
     match body:
         case s.Binary("-", left, right):
             return _update_of(s.Binary("+", left, s.Unary("-", right)), total)
