@@ -1,13 +1,13 @@
-"""Reading the committed log from some index on: for archives, and for whoever follows changes.
+"""Reads the committed log entries after a given index, as log archiving does.
 
 Put ``EntriesAsked`` into the server's mailbox. It is answered with the committed entries after an
 index, straight from this server's memory: nothing is read from the disk or copied. Every server can
-answer, and all have the same entries at the same indexes. So a reader that goes on at another
-server misses nothing and gets nothing twice. Entries that a snapshot has made superfluous are gone
-after a while (``storage/compaction.py``); the answer then says where the log begins.
+answer, and all have the same entries at the same indexes. So a reader that switches to another
+server misses nothing and gets nothing twice. Entries that a snapshot covers are eventually
+discarded (``storage/compaction.py``); the answer then says where the log begins.
 
 ``CommandAssembler`` reassembles commands from entries, each with its index and the time at which
-its leader proposed it. ``log_commands.decode`` says what is in one.
+its leader proposed it. ``log_commands.decode`` decodes a command's payload.
 """
 
 from __future__ import annotations
@@ -102,7 +102,10 @@ def _last_end(log: RaftLog, index: int) -> int:
 
 
 def whole_count(entries: Iterable[Entry]) -> int:
-    """The length of the longest prefix that leaves no fragments or staged bytes pending."""
+    """The length of the longest prefix of ``entries`` that does not end inside a write.
+
+    A large write spans several entries, as fragments or as staged parts.
+    """
     count, amid, staged = 0, False, False
     for place, entry in enumerate(entries, 1):
         if entry.kind == EntryKind.NOOP:

@@ -6,10 +6,10 @@ all servers periodically compare their graphs, through the log:
 1. The leader proposes ``DigestAsked``. Where that entry is applied, at index I, every server keeps
    the roots of the databases that it names, which costs nothing, and takes their digest in a query
    thread.
-2. Followers send what they found to the leader, again and again until the matter is closed.
-3. When a majority of the voters, the leader among them or not, found the same, the leader proposes
-   ``DigestAgreed(I, digest)``.
-4. Where that is applied, a server that found something else has diverged, *the leader too*. It
+2. Followers send their digests to the leader, and repeat them until the comparison has ended.
+3. When a majority of the voters, the leader among them or not, have the same digest, the leader
+   proposes ``DigestAgreed(I, digest)``.
+4. A server that applies this entry and has a different digest has diverged, *even the leader*. It
    stops serving at once and takes its state from another one (``without_graph/quarantine.py``).
 
 So the majority decides, not the leader. The agreed digest, or *verdict*, is in the log, so a slow
@@ -62,7 +62,7 @@ BULK_ENTRY_BYTES = 128 * 1024
 
 
 def _joined(digests: list[bytes]) -> bytes:
-    """One digest for several graphs. That of a single graph is its own, as in formats 1 to 3."""
+    """Combine several graphs' digests. A single digest is unchanged, as in formats 1 to 3."""
     if len(digests) == 1:
         return digests[0]
     return hashlib.blake2b(b"".join(digests), digest_size=DIGEST_BYTES).digest()
@@ -106,7 +106,7 @@ class DigestWatch:
         self._seconds = seconds
         self._lock = threading.Lock()
         # Shared with the query thread, under the lock.
-        self._found: dict[int, bytes] = {}  # own digests, by index
+        self._found: dict[int, bytes] = {}  # this server's digests, keyed by log index
         # The next state to digest.
         self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None
         self._busy = False
@@ -116,7 +116,7 @@ class DigestWatch:
         self._asked_at = 0  # index of the newest DigestAsked
         self._asked_when = clock()
         self._bulk_when = -inf
-        self._closed = 0  # index of the newest verdict
+        self._closed = 0  # the log index of the newest digest that a majority agreed on
         # The majority's digests that still await comparison with this server's, by log index.
         self._agreed: dict[int, tuple[bytes, int]] = {}
         self._reports: dict[int, dict[int, bytes]] = {}  # the voters' digests, by log index
@@ -138,7 +138,7 @@ class DigestWatch:
         """Delay the first digest of a large store, so that it does not slow the first queries."""
         self._stretch = min(max(1.0, stored_bytes / CHEAP_BYTES), STRETCH_MAX)
 
-    # ----------------------------------------------------------------- what the log says
+    # --- applying the log --------------------------------------------------------------
 
     def applying(self, entry_bytes: int) -> None:
         """Note the size of a log entry that is about to be applied."""
@@ -197,7 +197,7 @@ class DigestWatch:
         self._agreed.clear()
 
     def divergence(self) -> Divergence | None:
-        """The divergence, if a digest of this server differs from the agreed one."""
+        """Describe the mismatch if a digest of this server differs from the majority's."""
         for index, (digest, at) in list(self._agreed.items()):
             own = self._own(index)
             if own is None:

@@ -27,7 +27,7 @@ __all__ = ["engine_change"]
 
 
 def engine_change(context: RequestContext, replica: Replica, settings: QuerySettings) -> bytes:
-    """The log's command for a Register or SetLanguage request. Raises ``GraphError``."""
+    """Encode the log command for a Register or SetLanguage request. Raises ``GraphError``."""
     request, identity = context.request, transaction_id(context)
     if isinstance(request, requests.SetLanguage):
         return log_commands.encode(LanguageChanged(request.version, identity))

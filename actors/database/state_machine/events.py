@@ -1,7 +1,7 @@
 """The state machine's requests to the server loop (``server/event_loop.py``).
 
-Each request has a token, by which its answer is known. Those of the state machine are below
-``FIRST_TOKEN``, those of statements about the cluster (``server/administration_server.py``) above.
+Each request has a token, which its answer repeats. The state machine's tokens are below
+``FIRST_TOKEN``, and those of cluster administration (``server/administration_server.py``) above.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ NOBODYS_TOKEN = FIRST_TOKEN
 
 @dataclass(slots=True)
 class WriteProposal:
-    """The event that proposes a batch of writes, executed on the head in ``term``, to Raft.
+    """An event that proposes to Raft a batch of writes that the leader executed in ``term``.
 
     Batches of one ``generation`` build on one another: when one is refused, so are all later ones,
     and the state machine is told only of the first. It then begins a new generation.

@@ -10,8 +10,9 @@ each ``ttl`` again when it is executed, after any transaction that holds the ent
 
 Databases take turns, one transaction at a time, so clients' writes wait for one at most.
 
-A batch that fails is halved until one entity is left. That one is *refused*, as by a trigger that
-protects it. Later runs pass over it, until a pause has ended. So it keeps no others from expiring.
+A batch that fails is halved until one entity is left. That entity counts as *refused*; a trigger
+may be protecting it, for example. Later runs skip it for a while, so that it does not keep other
+entities from expiring.
 """
 
 from __future__ import annotations
@@ -105,7 +106,7 @@ class _ExpiryRun:
     refused: _FailedDeletions
     # The halves of failed batches, as a stack.
     halves: list[_ExpiryBatch] = field(default_factory=list)
-    entity: str = NODE  # the kind of the last batch
+    entity: str = NODE  # whether the last batch had nodes or relationships
     failures: int = 0  # the number of transient failures
     error: str = ""
 
@@ -149,7 +150,7 @@ class _Ended:
     next_expiry: float = 0.0  # the earliest expiry time in ``version``, in seconds since 1970
 
     def next_run(self, database: ServerDatabase, moment: int, now: float) -> _ExpiryRun | None:
-        """The run that is due, if there is one."""
+        """Return a new expiry run for the database if one is due, or else None."""
         if now >= self.refused.retry_at:
             return _ExpiryRun(moment, _FailedDeletions())
         may_have_work = database.version != self.version or self.next_expiry < moment
@@ -158,7 +159,7 @@ class _Ended:
 
 
 class Expiry:
-    """Runs the schedules of all databases. It belongs to the state machine's thread."""
+    """Deletes expired (TTL) entities on schedule. It belongs to the state machine's thread."""
 
     def __init__(
         self, replica: Replica, executor: Executor, own_writes: OwnWrites, long_writes: LongWrites
@@ -168,14 +169,14 @@ class Expiry:
         self._own_writes = own_writes
         self._long_writes = long_writes
         self._clock = executor.runtime.clock
-        self._waiting: dict[ServerDatabase, _ExpiryRun] = {}  # in the order of their turns
+        self._waiting: dict[ServerDatabase, _ExpiryRun] = {}  # in round-robin order
         # The running deletion of each database: its start time and its callback.
         self.writing: dict[ServerDatabase, tuple[float, Then]] = {}
         self._ended: dict[ServerDatabase, _Ended] = {}
         self._nodes_deleted = self._relationships_deleted = self._failures = 0
 
     def storage_items(self) -> list[tuple[str, int]]:
-        """The items of SHOW STORAGE INFO, about all databases. Any thread may ask."""
+        """The TTL counters for SHOW STORAGE INFO, summed over all databases. Thread-safe."""
         return [
             ("ttl_nodes_deleted", self._nodes_deleted),
             ("ttl_relationships_deleted", self._relationships_deleted),
@@ -184,7 +185,7 @@ class Expiry:
         ]
 
     def sweep(self, now: float) -> None:
-        """Begin the runs that are due."""
+        """Start deleting expired entities in the databases whose TTL schedule is due."""
         databases, time_of_day = self._replica.databases, self._executor.runtime.time_of_day()
         ended, self._ended = self._ended, {}
         if not self._replica.leading_term:
@@ -298,7 +299,7 @@ def _has_stopped(database: ServerDatabase) -> bool:
 
 
 def _may_expire(database: ServerDatabase) -> bool:
-    """Whether time to live runs in a database's head, and the database takes writes."""
+    """Whether time to live is enabled in a database, and the database accepts writes."""
     if not database.is_available or database.record.read_only or database.is_frozen:
         return False
     return ttl.is_running(database.head.schema) and not database.head.changes.following

@@ -26,7 +26,7 @@ __all__ = ["Freshness"]
 
 # The interval after which a read index request is repeated, in case it was lost.
 ASK_SECONDS = 0.2
-# The limit on unanswered questions, and on answers whose index is not applied yet.
+# The limit on unanswered read index requests, and on answers whose index is not applied yet.
 QUESTIONS_MAX = 16
 _NUMBERS = 2**32
 
@@ -42,23 +42,24 @@ class _FreshnessAnswer(NamedTuple):
 
 
 class Freshness:
-    """The known age of this server's graph. It belongs to the state machine's thread.
+    """Tracks how stale this server's graph may be. It belongs to the state machine's thread.
 
     Args:
-        ask: sends the leader a question; False if there is none.
+        ask: sends the leader a read index request; returns False if no leader is known.
     """
 
     def __init__(self, ask: Callable[[FreshnessAsked], bool], clock: Callable[[], float]) -> None:
         self._ask = ask
         self._clock = clock
-        # The number of the next question. The first is random (``assembly.py``), so that answers to
-        # an earlier incarnation of this server match no question.
+        # The number of the next read index request. The first is random (``assembly.py``), so that
+        # answers to an earlier incarnation of this server match no request.
         self.next_number = 1
-        self._asked: dict[int, _FreshnessQuestion] = {}  # unanswered, by number modulo ``_NUMBERS``
-        self._answered: deque[_FreshnessAnswer] = deque()  # in the order of the questions
+        # The unanswered requests, keyed by their number modulo ``_NUMBERS``.
+        self._asked: dict[int, _FreshnessQuestion] = {}
+        self._answered: deque[_FreshnessAnswer] = deque()  # in request order
         self._quiet_until = -inf
         self.since = -inf
-        self.confirmed = 0  # number of the newest question whose answer is applied
+        self.confirmed = 0  # the number of the newest request whose read index has been applied
 
     def ask(self, wanted: float, number: int = 0) -> bool:
         """Ask the leader for a read index if ``since`` < ``wanted`` or ``confirmed`` < ``number``.

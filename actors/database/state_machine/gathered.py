@@ -1,4 +1,4 @@
-"""Write sets of consecutive log entries, which are applied as one.
+"""Batches the write sets of consecutive log entries, so that they can be applied together.
 
 The leader has checked each of them. Combined, they hold enough single-entity changes to be applied
 as columns (``graph/storage/writes/regrouped.py``).
@@ -54,7 +54,7 @@ def apply_logged(root: Root, write_sets: Sequence[bytes]) -> None:
 
 
 def _apply_as_one(root: Root, packed: list[bytes]) -> bool:
-    """Apply write sets as one. Return False and change nothing if that is not valid."""
+    """Apply packed write sets as one. Return False, having changed nothing, if that fails."""
     whole = WriteSet([], [], is_checked=True)
     for steps, triggers in map(unpack, packed):
         whole.steps += steps

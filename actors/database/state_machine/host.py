@@ -20,7 +20,7 @@ class Host(Protocol):
     """
 
     server_id: int
-    # The leader takes no new writes while one waits longer than this for its majority.
+    # The leader accepts no new writes while a proposal has been uncommitted for longer than this.
     replication_timeout_s: float
 
     def post(self, event: Any) -> None:
@@ -54,7 +54,7 @@ class Host(Protocol):
         """Queue an erasure of deleted data (``server/repair/erasure.py``)."""
 
     def new_id(self) -> str:
-        """Draw 32 hexadecimal digits, to name a new cluster or a restore."""
+        """Generate 32 random hexadecimal digits, such as the id of a new cluster or a restore."""
 
     def cluster_changed(self, cluster_id: str, log_format: int) -> None: ...
 

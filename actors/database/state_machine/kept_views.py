@@ -1,7 +1,8 @@
 """Finds a database's view as of a log index, in a replica that goes on applying entries.
 
-A transaction that leaves its reader needs one (``readers/moving.py``), and so do the parts of
-another process's read (``parts/helper.py``). A later index is waited for. An earlier one is found
+A transaction that moves from a reader process to the leader needs such a view
+(``readers/moving.py``), and so do the parts of another process's read (``parts/helper.py``). If the
+index is not applied yet, the caller waits. The view at an earlier index is found
 
 * if the database has not been written since;
 * among the *recent* views. A leader keeps those while the cluster has readers, since it has made
@@ -38,7 +39,9 @@ _Then = Callable[[View | None], None]
 
 
 class KeptViews:
-    """Keeps earlier views. Any thread may call ``at``; only the applying thread may do the rest.
+    """Retains recent snapshots of databases, so that they can be looked up by log index.
+
+    Any thread may call ``at``. Only the thread that applies the log may call the other methods.
 
     ``replica`` returns the current replica. A reader process replaces it after each checkpoint.
     """
@@ -62,7 +65,10 @@ class KeptViews:
         return next(found, None) or self._named.get((database, index), (None,))[0]
 
     def find(self, number: int, index: int, then: _Then) -> None:
-        """Give ``then`` a database's view as of an index, now or soon; None if there is none."""
+        """Call ``then`` with a database's view as of a log index, or with None if there is none.
+
+        If the index is not applied yet, the call is deferred until it is, or until a timeout.
+        """
         if index <= self._replica().applied_index:
             then(self._view(number, index))
         elif len(self._waits) >= WAITS_MAX:

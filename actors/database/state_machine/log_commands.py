@@ -18,8 +18,8 @@ of most kinds, by which they are both encoded and decoded. These kinds have a fo
 
 A kind without the number of a database is about the database with the number 0.
 
-A *name* is a transaction's idempotency key (``outcomes.py``). ``done`` 0 means that the transaction
-has not been committed and never will be.
+Here, the *name* of a transaction is its idempotency key (``outcomes.py``). ``done`` 0 means that
+the transaction has not been committed and never will be.
 
 One entry carries a whole batch of transactions; they are committed, or not, together. A payload
 above ``FRAGMENT_BYTES`` is proposed as several consecutive entries (FRAGMENT ... COMMAND), so that
@@ -103,7 +103,7 @@ _KIND_TIMED = 12
 _KIND_IN_DATABASES = 15
 _KIND_STAGED = 22
 _KIND_RESTORED_BRANCHES = 23
-_TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
+_TIMED = bytes((VERSION, _KIND_TIMED))  # the prefix of a payload that has a timestamp
 _STAGED = bytes((VERSION, _KIND_STAGED))
 _TRANSACTIONS = tuple(
     bytes((VERSION, kind))
@@ -185,7 +185,7 @@ class ClusterNamed:
 class DigestAsked:
     """The log command that has all servers take the digest of some databases as of its entry."""
 
-    databases: tuple[int, ...] = (0,)  # by number
+    databases: tuple[int, ...] = (0,)  # the databases' numbers
 
 
 @dataclass(frozen=True, slots=True)
@@ -590,9 +590,9 @@ def is_staged_transactions(data: bytes) -> bool:
 
 
 def leaves_staged(data: bytes, *, before: bool) -> bool:
-    """Whether bytes are staged after the command that begins with this entry.
+    """Whether a staged write set is still uncommitted after the command that ``data`` begins.
 
-    ``before`` says whether bytes were staged before the command.
+    ``before`` says whether one was uncommitted before that command.
     """
     if class_of(data) is StagedPart:
         return len(data) > _start_of(data) + _SIZED.size
@@ -638,7 +638,7 @@ def _decode_restored_branches(payload: bytes) -> RestoreEnded:
 
 
 def _decode_transactions(payload: bytes) -> Transactions:
-    """Read the optional parts in the order in which ``encode_transactions`` writes them."""
+    """Decode a batch of transactions, as ``encode_transactions`` has encoded it."""
     offset = staged_bytes = 0
     numbers: tuple[int, ...] | None = None
     if is_staged := payload.startswith(_STAGED):

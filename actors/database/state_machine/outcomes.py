@@ -40,7 +40,7 @@ __all__ = [
 GATEWAYS_MAX = 1024
 # Unacknowledged ids kept for one gateway: ten seconds of writing at 6,000 a second.
 IDS_PER_GATEWAY_MAX = 65_536
-# The limit on ids across all gateways. Beyond it, the least recently heard gateway loses its ids.
+# The limit on ids across all gateways. Beyond it, the least recently active gateway loses its ids.
 IDS_MAX = 1_048_576
 # The longest idempotency key: room for a UUID, an order number, a host and a time.
 NAME_BYTES_MAX = 128

@@ -55,8 +55,9 @@ class OwnWrites:
         """Queue the statement of ``request``, with the rights of its user or else the cluster's.
 
         ``then`` is called exactly once, in this thread, and at once if the statement is invalid.
-        The queue's limits do not apply, so the caller must limit how many writes it has under way.
-        With a ``trigger``, the write runs that trigger's pending firings in place of the statement.
+        The queue's limits do not apply, so the caller must limit how many writes it has in
+        progress. With a ``trigger``, the write runs that trigger's queued runs in place of the
+        statement.
         """
         executor, identity = self._executor, next(self._ids)
         # Nobody will ask for its outcome, so the replicated state may forget its id at once.

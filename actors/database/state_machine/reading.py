@@ -62,7 +62,8 @@ class PendingReads:
         self.found_committed = 0  # the commit index known at start-up
         self.freshness = Freshness(self._ask, self._clock)
         self._tokens = count(1)
-        self._unconfirmed: dict[int, Sequence[RequestContext]] = {}  # by token
+        # Reads that wait for a majority to confirm the leadership, keyed by their request's token.
+        self._unconfirmed: dict[int, Sequence[RequestContext]] = {}
         # Reads that wait for a fresher graph. Each is paired with the number of the first read
         # index request sent after its arrival.
         self._too_old: list[tuple[int, RequestContext]] = []
@@ -109,7 +110,7 @@ class PendingReads:
         self._host.post(ReadRequest(token))
 
     def confirmed(self, reads: Sequence[tuple[int, int]]) -> None:
-        """Serve the reads of each token once its confirmed read index is applied."""
+        """Take Raft's (token, read index) pairs, and serve the reads once that index is applied."""
         for token, index in reads:
             self._await_index(index, self._unconfirmed.pop(token, ()))
 
@@ -167,9 +168,9 @@ class PendingReads:
         return self._clock() - self._read_at < _IN_USE_SECONDS
 
     def is_current(self) -> bool:
-        """Whether the log that this server had at its start is applied again, or overwritten.
+        """Whether all entries that were in the log at startup have been reapplied or overwritten.
 
-        Before that this server would show an older state than it has shown before its restart.
+        Until then, this server could serve an older state than it did before its restart.
         """
         index, term = self.found_in_log
         return self._replica.applied_index >= index or self._replica.applied_term > term
@@ -256,7 +257,7 @@ class PendingReads:
             _hand_out(context, view)
 
     def serve(self) -> None:
-        """Publish the applied index, and hand views to the requests that it is new enough for."""
+        """Publish the applied index, and give a view to each waiting read that can now proceed."""
         replica, executor = self._replica, self._executor
         applied = replica.applied_index
         self.freshness.applied(applied)

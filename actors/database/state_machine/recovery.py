@@ -1,12 +1,12 @@
-"""Making a cluster of one out of what a single server has left, when the majority is lost for good.
+"""Disaster recovery: turns one surviving server into a new cluster after the majority is lost.
 
 Raft alone cannot do this, and rightly: a minority does not know what the others have acknowledged.
 So a person decides, on one surviving directory, with the server stopped, and this happens:
 
-1. The state is built from the newest snapshot and *all* entries of the log behind it, committed or
+1. The state is built from the newest snapshot and *all* entries of the log after it, committed or
    not: what this server has is kept, what it never got is lost.
 2. A new data set is written to ``recovering/``: a snapshot of that state, one term later, in which
-   this server is the only member, under a new cluster id; and a log that begins behind it.
+   this server is the only member, under a new cluster id; and a log that begins after it.
 3. The old files are moved to ``before-recovery-<time>/``, the new ones take their places, and the
    identity is written anew. All of it is listed in ``recovering/plan.json`` before the first file
    is moved; should the power fail in between, the server refuses to start and the same command
@@ -85,7 +85,7 @@ class Recovery:
     """The recovery of one directory. It holds the directory's lock until ``close``.
 
     Raises:
-        DirectoryRefused: in use, none of ours, damaged, or of a server whose state was found wrong.
+        DirectoryRefused: the directory is in use, foreign or damaged, or its server has diverged.
         CorruptionError: the log or the snapshot was written by a later version.
         DiskFailure: a write failed; run it again.
     """
@@ -253,7 +253,7 @@ class Recovery:
         return replica
 
     def _swap(self, plan: _RecoveryPlan) -> None:
-        """Put the new files in the place of the old ones; may be done again from any point."""
+        """Replace the old files with the new ones. Safe to run again after an interruption."""
         disk, root = self._disk, self._disk.root
         disk.make_directory(plan.folder)
         if not root.exists(f"{plan.folder}/{_IDENTITY}"):

@@ -1,7 +1,7 @@
 """The state machine of one server: graph roots, applied index, outcomes.
 
-A plain class that knows nothing of who feeds it: log entries come in, one at a time and in order;
-roots come out. One thread owns it.
+The class does not know where its input comes from: it applies log entries one at a time and in
+order, and produces graph roots. One thread owns it.
 
 Each graph is in a ``ServerDatabase``. On the leader, a batch of writes gives its databases new
 heads, is proposed, and becomes a *speculation*: their roots after the batch, waiting for its entry.
@@ -96,7 +96,7 @@ __all__ = ["Replica", "Speculation"]
 class Speculation:
     """A command that the leader has executed on the head and proposed, until it commits."""
 
-    # The written databases, with their versions.
+    # The new root and version of each database that the command has written.
     views: Mapping[ServerDatabase, tuple[Root, int]]
     version: int  # rises with every speculation
     payload: bytes
@@ -130,7 +130,7 @@ class Replica:
         self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
         self.pending: deque[Speculation] = deque()
         self.version = 0  # the version of the newest speculation
-        self.exchange_count = 0  # how often a head was replaced by a graph not derived from it
+        self.exchange_count = 0  # counts the graphs replaced wholesale, as by a restore or a reset
         # The digest command in the last applied entry, if it had one.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts(keeper.offer)
@@ -234,7 +234,7 @@ class Replica:
     # ----------------------------------------------------------------- the log
 
     def apply(self, entry: Entry) -> Speculation | None:
-        """Apply one committed entry, and return the speculation that it completes, if any."""
+        """Apply one committed entry. If it completes this leader's own proposal, return that."""
         assert entry.index == self.applied_index + 1
         self.applied_index = entry.index
         self.applied_term = entry.term
@@ -293,7 +293,7 @@ class Replica:
         return speculation
 
     def _decode(self, payload: bytes) -> Command:
-        """Decode a command that is being applied, and put a staged write set in its place."""
+        """Decode a command. If its first write set was logged ahead in parts, insert that."""
         command = log_commands.decode(payload, self.newest_format)
         if isinstance(command, Transactions) and command.staged_bytes:
             write_sets = (self.staged.take(command.staged_bytes), *command.write_sets[1:])
@@ -352,7 +352,10 @@ class Replica:
 
     @contextmanager
     def _unless_damaged(self, database: ServerDatabase) -> Iterator[None]:
-        """Suspend a database if its part of an entry needs a damaged block. The rest is applied."""
+        """Suspend ``database`` if the ``with`` body hits a damaged block, and swallow the error.
+
+        The rest of the log entry is still applied.
+        """
         try:
             yield
         except DamageError:
@@ -506,7 +509,7 @@ class Replica:
                 )
 
     def begin_pasts(self) -> None:
-        """Let all pasts begin at ``applied_index``, before a log is replayed on a backup."""
+        """Restart every database's history at ``applied_index``, for a log replay on a backup."""
         for record in self.databases.directory:
             self._begin_past(record.number)
 
@@ -655,7 +658,7 @@ class Replica:
         return term == self.leading_term != 0
 
     def follow(self) -> list[Speculation]:
-        """Stop executing writes, and return the dropped speculations, whose outcome is unknown."""
+        """Stop leading, and return the dropped uncommitted proposals, whose outcome is unknown."""
         dropped, self.pending = list(self.pending), deque()
         self.leading_term = 0
         for database in self._led:
@@ -672,7 +675,11 @@ class Replica:
         keys: Mapping[bytes, bool] | None = None,
         written: Iterable[ServerDatabase] = (),
     ) -> int:
-        """Record the heads of the ``written`` databases as pending; return the new ``version``."""
+        """Record a proposed command until it commits, and return its version.
+
+        The record has forks of the ``written`` databases' heads, which become their views at
+        commit.
+        """
         assert self.leading_term
         views = {}
         for database in written:
@@ -688,7 +695,7 @@ class Replica:
         return any(speculation.version == version for speculation in self.pending)
 
     def take_back(self, version: int) -> list[Speculation]:
-        """Undo the speculation of ``version`` and all later ones, and return them."""
+        """Undo the uncommitted proposal ``version`` and all later ones, and return them."""
         undone = [speculation for speculation in self.pending if speculation.version >= version]
         for _ in undone:
             self.pending.pop()
@@ -703,7 +710,10 @@ class Replica:
         return undone
 
     def exchange(self, database: ServerDatabase, root: Root) -> None:
-        """Replace the leader's head of a database by another graph, for later writes."""
+        """On the leader, replace a database's whole graph with ``root``, as a restore does.
+
+        Later writes build on the new graph, and open transactions will conflict.
+        """
         self.take_lead(database)
         assert database.ids is not None
         self.exchange_count += 1
@@ -727,7 +737,8 @@ class Replica:
     def capture(self) -> tuple[SnapshotMeta, Roots] | None:
         """The metadata and roots for a snapshot of the current state, or None if none is possible.
 
-        That is so amid a command of several entries, or while a backup image is being uploaded.
+        No snapshot is possible in the middle of a command that spans several entries, or while a
+        backup image is being uploaded.
         """
         if self.whole_index < self.applied_index or self.restore_parts.parts:
             return None
@@ -756,7 +767,11 @@ class Replica:
         return meta, self.arrivals.added_to(self.restore_parts.added_to(self.databases.roots()))
 
     def _directory_pages(self) -> Sequence[Mapping[Any, Any]]:
-        """A page with branch ids, suspended databases and standby reports; then the directory."""
+        """The database metadata for a snapshot, as a list of pages.
+
+        The first page has branch ids, suspended databases, standby reports and the like. The others
+        are the pages of the database directory.
+        """
         if self.format < formats.DATABASES:
             return ()
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
@@ -809,7 +824,7 @@ class Replica:
 
 
 def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int, list[bytes]]:
-    """The write sets of an entry, in their order, by the numbers of their databases."""
+    """Group a log entry's write sets by database number, keeping their order."""
     found: dict[int, list[bytes]] = {}
     for encoded, number in zip(write_sets, numbers, strict=False):
         found.setdefault(number, []).append(encoded)

@@ -1,13 +1,13 @@
-"""Room on the disks and in memory: the leader refuses writes before the servers run out of it.
+"""Tracks free disk space and memory, so that the leader refuses writes before either runs out.
 
-Every server tells the leader twice a second how much room it has. Reads go on whatever is full, and
-writes do as soon as there is room again.
+Every server reports its free space to the leader twice a second. Reads continue during any
+shortage, and writes resume as soon as there is room again.
 
 *Disks.* A log that cannot be written ends the process. So a leader refuses new data while its own
 disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while the servers with room form no
-majority. A leader without room hands over as soon as another server has said that it has some. The
-remaining space is a reserve for writes that add nothing, and for the checkpoints that then free the
-space.
+majority. A leader without room transfers the leadership as soon as another server reports free
+space. The remaining space is a reserve for writes that add nothing, and for the checkpoints that
+then free the space.
 
 *Memory.* Every voter applies every write, so the one with the least room decides, and another
 leader would not help. Only writes that add data are refused. Large ones are refused first
@@ -123,7 +123,8 @@ class _FreeSpace:
 class RoomWatch:
     """Tracks the servers' free disk space and memory, and refuses writes that do not fit.
 
-    The state machine's thread changes it. Any thread may call ``check_growth`` and ask for texts.
+    The state machine's thread changes it. Any thread may call ``check_growth`` and read the
+    descriptions of shortages.
     """
 
     def __init__(
@@ -230,7 +231,7 @@ class RoomWatch:
             self._count(size_bytes, encoded_bytes)
 
     def check(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> int:
-        """Return the bytes that a write set adds, or raise ``GraphError`` if they have no room."""
+        """Return the bytes that a write set adds, or raise ``GraphError`` if they do not fit."""
         if growth := growth_bytes(database.head, write_set):
             growth = max(growth, encoded_bytes)
             self.check_growth(growth)
@@ -278,7 +279,7 @@ class RoomWatch:
         self._count(size_bytes)
 
     def _count(self, size_bytes: int, encoded_bytes: int = 0) -> None:
-        """Count admitted data against the room of all voters."""
+        """Charge an accepted write's bytes against the free memory of all voters."""
         if size_bytes > SMALL_GROWTH_BYTES:
             replica = self._replica
             entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES

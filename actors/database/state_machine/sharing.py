@@ -1,4 +1,4 @@
-"""A leader's side of groups: their statements, and copies of the shared state (``groups/``)."""
+"""Executes statements about groups on a leader, and copies the shared state (``groups/``)."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ _STATES_KEPT = 8
 
 
 class GroupSharing:
-    """Decides requests about groups. All but ``status`` runs in the state machine's thread."""
+    """Executes requests about groups, in the state machine's thread except for ``status``."""
 
     def __init__(self, replica: Replica, host: Host) -> None:
         self._replica = replica
@@ -59,7 +59,7 @@ class GroupSharing:
         return GroupMembers(addresses, found.witnesses, found.last_used_id)
 
     def copy_for(self, request: requests.ReadCopy) -> SharedStateDelta:
-        """The part of the shared state that a further group lacks. Raises ``GraphError``."""
+        """The changes to the shared state that another group lacks. Raises ``GraphError``."""
         state, known = self._replica.shared, self._copied.get(request.since)
         if request.target_format < formats.PROPERTY_RULES and state.users.condition_keys:
             # Release 0.6.0 would drop a grant's condition permanently, and so allow more.
@@ -74,7 +74,7 @@ class GroupSharing:
         return difference(known, state, request.target)
 
     def decide(self, context: RequestContext) -> Command | None:
-        """The log's command for ChangeGroups or TakeCopy; None if it changes nothing."""
+        """Build the log command for ChangeGroups or TakeCopy; None if it would change nothing."""
         replica, request = self._replica, context.request
         if self.refusal:
             raise GraphError(self.refusal, code=codes.UNSUPPORTED_COMMAND)

@@ -208,7 +208,7 @@ class Firer:
         write_set: WriteSet,
         supervision: Supervision,
     ) -> _Fired:
-        """The events of a write set that a trigger may see."""
+        """Collect the events that a write set causes for a trigger, as its user may see them."""
         definition, request = trigger.definition, _transaction(context).request
         # If the owner is dropped or suspended, the firing is queued with unfiltered events. The
         # previous release would run it and expose hidden data, so this needs the newer log format.

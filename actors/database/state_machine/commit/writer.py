@@ -79,12 +79,14 @@ class Writer:
         self.long_writes = LongWrites(
             executor, host.submit, WriteRunner(executor, self.firer), lambda: replica.format
         )
-        self._released = 0  # how many writes at the front of ``waiting`` a long write had held
+        # The number of writes at the front of ``waiting`` that a long write had blocked.
+        self._released = 0
         self._busy: Collection[
             ServerDatabase
         ] = ()  # databases with a large share of the last batch
         self._ahead = 0  # the number of writes at the front that overtook the busy databases
-        self._directory_version = 0  # the version of the last proposal that changes the directory
+        # The version of the last proposal that changes the database directory.
+        self._directory_version = 0
         self.room = RoomWatch(replica, host, executor.memory, self._clock)
         self._generation = 0  # see ``WriteProposal``
         self._committed_at = -inf
@@ -97,7 +99,7 @@ class Writer:
 
     @property
     def waiting_count(self) -> int:
-        """How many writes are in the queue, or wait for a long write. Any thread may ask."""
+        """The number of writes that are queued or blocked by a long write. Thread-safe."""
         queued = [write for write in self.long_writes.writes if write.attempt is None]
         return len(self.waiting) + len(self.long_writes.held) + len(queued)
 
@@ -129,7 +131,7 @@ class Writer:
         self.submit([context], admitted=True)
 
     def defer(self, task: Task) -> None:
-        """Call a task when the writes that are executed by now have been committed, or undone."""
+        """Call ``task`` once all writes executed so far have been committed or undone."""
         self._after.append((self._replica.version, task))
 
     def turn(self) -> float:
@@ -237,7 +239,7 @@ class Writer:
         return 0.0
 
     def _release(self) -> None:
-        """Put the writes that were held at the front of the queue, since a long write has ended."""
+        """Requeue at the front the writes that were blocked by a long write, which has ended."""
         held, self.long_writes.held = self.long_writes.held, []
         with self._mutex:
             self.waiting.extendleft(reversed(held))
@@ -297,9 +299,9 @@ class Writer:
     def _by_database(
         self, contexts: list[RequestContext], batch: DraftEntry
     ) -> dict[ServerDatabase, list[RequestContext]]:
-        """Bind each request to its database for good, and group the requests by database.
+        """Resolve each request's database for the last time, and group the requests by database.
 
-        Requests that cannot be bound, or that were sent for another term, are refused.
+        Requests that cannot be resolved, or that were sent for another term, are refused.
         """
         groups: dict[ServerDatabase, list[RequestContext]] = {}
         replica, rebind = self._replica, self._executor.rebind
@@ -337,13 +339,13 @@ class Writer:
         return bool(self._replica.leading_term) and room and not self.is_late()
 
     def is_late(self) -> bool:
-        """Whether a proposal has waited for its majority for too long."""
+        """Whether the oldest uncommitted proposal has exceeded the replication timeout."""
         pending, timeout = self._replica.pending, self._host.replication_timeout_s
         return bool(pending) and self._clock() - pending[0].proposed_at > timeout
 
     @property
     def changes_directory(self) -> bool:
-        """Whether a change of the directory is proposed, and not committed yet."""
+        """Whether a change of the database directory, such as a DROP, is still uncommitted."""
         return bool(self._replica.pending) and self._replica.is_pending(self._directory_version)
 
     def extend_log(self, index: int) -> None:
@@ -356,7 +358,7 @@ class Writer:
     def propose_directory(
         self, payload: bytes, answers: Sequence[Answer], written: Iterable[ServerDatabase] = ()
     ) -> None:
-        """Propose a change of the directory, and hold all writes until it is committed."""
+        """Propose a change of the database directory, and block all writes until it commits."""
         self.propose(payload, answers, written=written)
         self._directory_version, self._busy = self._replica.version, ()
 
@@ -412,7 +414,7 @@ class Writer:
 
 
 def _busy_databases(contexts: list[RequestContext]) -> Collection[ServerDatabase]:
-    """The databases that have a large part of a batch."""
+    """The databases that account for a large share of a batch's writes."""
     least = limits.WRITE_BATCH_MAX // limits.BUSY_DATABASE_PARTS
     if len(contexts) < least:
         return ()

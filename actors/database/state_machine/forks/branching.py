@@ -1,9 +1,9 @@
 """The leader's execution of statements about branches: rights, merges, and expiry.
 
-A merge of large graphs is worked out, and applied to a fork of the parent, in a query thread. The
-state machine's thread checks that it is still right (``graph/branches/prepared_merge.py``). If a
-write has disturbed it twice, or the graphs are small, that thread works it out by itself. One log
-entry has its write sets and the change of the directory that renews the branch.
+A merge of large graphs is computed, and applied to a fork of the parent, in a query thread. The
+state machine's thread then checks that it is still valid (``graph/branches/prepared_merge.py``). If
+concurrent writes have invalidated it twice, or the graphs are small, that thread computes the merge
+itself. One log entry holds the merge's write sets and resets the branch.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ class _MergeAttempt(NamedTuple):
 class Branching:
     """Executes statements about branches when ``CommandQueue`` reaches them.
 
-    ``resume`` queues a statement again, with what a query thread has worked out for it.
+    ``resume`` queues a statement again, with the result that a query thread has computed for it.
     """
 
     def __init__(
@@ -145,7 +145,7 @@ class Branching:
             self._writer.propose_directory(log_commands.encode(changed), [done(context)])
 
     def drop_expired(self) -> None:
-        """Propose to drop the branches whose time is over by this leader's clock."""
+        """Propose to drop the branches that have expired according to this leader's clock."""
         now_ms = int(self._executor.runtime.time_of_day() * 1000)
         if (change := expired(self._replica.databases.directory, now_ms)) is not None:
             payload = log_commands.encode(DatabasesChanged(change, NOBODY))
@@ -202,7 +202,11 @@ class Branching:
         renewal: DirectoryChange,
         earlier: object,
     ) -> None:
-        """Work out a merge, or continue with an ``earlier`` attempt, and answer or propose it."""
+        """Execute a merge, or list its conflicts.
+
+        ``earlier`` is the attempt that a query thread has computed, if any. It is used if it is
+        still valid. ``renewal`` resets the branch after the merge.
+        """
         parent, replica = branch.parent, self._replica
         assert parent is not None, "it is a branch"
         if not branch.is_available:

@@ -42,9 +42,10 @@ _MEASURING_PAUSE: Final = 20
 
 
 class PastCommands:
-    """Executes statements about the past, and keeps it within its limits.
+    """Executes RESET DATABASE and ERASE PAST, and trims time-travel history to its limits.
 
-    It belongs to the state machine's thread. ``resume`` queues a command again, with its state.
+    It belongs to the state machine's thread. ``resume`` queues a command again, with the past state
+    that was built for it.
     """
 
     def __init__(
@@ -63,14 +64,17 @@ class PastCommands:
         self._measure_at = self._drop_at = 0.0
 
     def erase(self, context: RequestContext, change: ErasePast) -> None:
-        """Propose to erase a database's past. Raises ``GraphError``."""
+        """Propose to erase a database's time-travel history. Raises ``GraphError``."""
         database = self._replica.databases.named(change.name)
         erased = PastChange(erased=self._states.window(database).record.number)
         changed = PastChanged(erased, transaction_id(context))
         self._writer.propose(log_commands.encode(changed), [done(context)])
 
     def reset(self, context: RequestContext, change: ResetDatabase, state: object) -> None:
-        """Propose to reset a database once its ``state`` is built. Raises ``GraphError``."""
+        """Propose to roll a database back to the past state ``state``. Raises ``GraphError``.
+
+        The first call has no state yet. It requests one, and the command is resumed with it.
+        """
         replica, position = self._replica, position_of(change.to)
         database = replica.databases.named(change.name)
         database.check_writable()
@@ -120,7 +124,7 @@ class PastCommands:
             self._writer.propose(log_commands.encode(changed))
 
     def _measure(self, pasts: list[Past]) -> None:
-        """Have a query thread measure those of the pasts that a checkpoint has changed."""
+        """Measure in a query thread the size of the histories that a checkpoint has changed."""
         runtime, stored = self._executor.runtime, self._replica.databases.stored
         if runtime.clock() < self._measure_at:
             return

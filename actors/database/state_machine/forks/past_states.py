@@ -1,4 +1,4 @@
-"""Provides the past states that requests name (``actors/database/past/DESIGN.md``).
+"""Builds the past graph versions that time-travel requests read (``past/DESIGN.md``).
 
 States are built in a query thread, one at a time. So requests for the same state share one
 replay, and a request for a later state can begin from an earlier one.
@@ -37,7 +37,7 @@ class _PastStateRequest(NamedTuple):
 
 
 class PastStates:
-    """The requests that wait for a state of the past.
+    """Finds or builds past versions of a graph, and queues the requests that wait for them.
 
     It belongs to the state machine's thread. Any thread may call ``is_settled``.
     """
@@ -58,7 +58,7 @@ class PastStates:
         return own is not None and not own.includes(*past.latest[:2])
 
     def window(self, database: ServerDatabase) -> RetentionWindow:
-        """The readable part of a database's past. Raises ``GraphError`` if it keeps none."""
+        """A database's time-travel range. Raises ``GraphError`` if it keeps no history."""
         if database.dropped:
             raise database.unavailable()
         if (window := self._executor.window(database)) is None:
@@ -66,7 +66,10 @@ class PastStates:
         return window
 
     def confirm(self, database: ServerDatabase, state: PastState, position: PastPosition) -> None:
-        """Raise ``GraphError`` unless all servers can still build ``state`` at the next entry."""
+        """Check that the next log entry may refer to the past ``state``, or raise ``GraphError``.
+
+        All servers must still be able to build that state when they apply the entry.
+        """
         self.window(database).check_state(state, position)
         pending = self._replica.pending
         if any(database in one.views and class_of(one.payload) is RestoreEnded for one in pending):

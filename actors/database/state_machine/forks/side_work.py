@@ -1,4 +1,4 @@
-"""The limits of work that a query thread does for a request outside of any statement."""
+"""Time and memory limits for background work that is not a statement, such as a merge."""
 
 from __future__ import annotations
 

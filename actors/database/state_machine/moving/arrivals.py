@@ -21,7 +21,10 @@ __all__ = ["Arrivals"]
 
 
 class Arrivals:
-    """The blocks that have been applied so far. Only the state machine's thread changes it."""
+    """The blocks received so far of a database that is moving to this group.
+
+    Only the state machine's thread changes it.
+    """
 
     def __init__(self) -> None:
         self.blocks = UploadedBlocks()
@@ -46,7 +49,7 @@ class Arrivals:
             self.blocks, self._uncaptured_bytes = UploadedBlocks(), CHECKPOINT_BYTES
 
     def check(self, top: bytes) -> None:
-        """Raise ``CorruptionError`` unless all blocks below ``top`` are here. In any thread."""
+        """Raise ``CorruptionError`` unless all blocks under ``top`` have arrived. Thread-safe."""
         blocks = self.blocks
         for name in blocks_of(top, blocks):
             if blocks.find(name) is None:
@@ -56,7 +59,7 @@ class Arrivals:
         return msgpack.decode(DirectoryReader(self.blocks, top).data(), type=MoveManifest)
 
     def graphs(self, manifest: MoveManifest) -> Roots:
-        """The roots that a manifest names. None of them is opened."""
+        """The received graphs that ``manifest`` lists, keyed by number. None of them is opened."""
         shared = Shared()
         return {n: UploadedGraph(top, self.blocks, shared) for n, top in manifest.tops.items()}
 

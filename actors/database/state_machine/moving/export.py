@@ -1,4 +1,4 @@
-"""Reads a database that is to move as blocks, with its branches and their pasts.
+"""Exports a database as storage blocks for a move, with its branches and time-travel history.
 
 A copy goes in *rounds*. Each takes one committed state, and has only the blocks that the earlier
 rounds lacked. The round of the frozen state ends with a block that lists the top block of each
@@ -55,7 +55,10 @@ def estimated_bytes(replica: Replica, database: ServerDatabase) -> int:
 
 
 class Export:
-    """Exports a database once, as the ``Sink`` of its graphs. One thread at a time uses it."""
+    """Produces the blocks for one copy of a moving database, in batches called *pieces*.
+
+    It is the ``Sink`` to which the graphs are written. Only one thread may use it at a time.
+    """
 
     def __init__(self, first: Fetch) -> None:
         self.key = first.move.id, first.copy
@@ -65,7 +68,7 @@ class Export:
         self._version = checkpoint_version(first.target_format)
         self._target_format = first.target_format
         self._known = set(split_names(first.known))
-        self._walked: set[bytes] = set()  # the blocks of stored graphs that were looked at
+        self._walked: set[bytes] = set()  # the blocks of stored graphs that were already visited
         self._round: Iterator[None] | None = None
         self._records: list[bytes] = []
         self._size = 0

@@ -1,4 +1,4 @@
-"""A leader's side of a move: it answers each step, or proposes it (``moves/DESIGN.md``).
+"""Executes on a leader the steps of moving a database between groups (``moves/DESIGN.md``).
 
 Steps wait in the queue of commands. So each is decided from the committed state, after all that an
 earlier command has proposed.
@@ -63,12 +63,16 @@ GROWTH_BYTES_MAX = 8 * 2**20
 _IDLE_SECONDS_MAX: Final = 120.0
 # No further blocks are taken while more bytes than this wait for a checkpoint.
 _HELD_BYTES_MAX: Final = 3 * CHECKPOINT_BYTES
-# A restarted copy is told of at most this many blocks that have arrived. It resends all others.
+# The maximum number of already received blocks that are reported to a restarted copy. It resends
+# all others.
 _NAMES_MAX: Final = 500_000
 
 
 class Mover:
-    """Executes the steps of moves, in the state machine's thread. ``resume`` queues one again."""
+    """Executes the steps of database moves, in the state machine's thread.
+
+    ``resume`` queues a step again after a query thread has worked on it.
+    """
 
     def __init__(
         self,
@@ -90,7 +94,10 @@ class Mover:
         self._seen: tuple[Transit | None, float] = None, 0.0
 
     def execute(self, context: RequestContext, prepared: object) -> None:
-        """Answer or propose a step. Raises ``GraphError``."""
+        """Execute a step of a move: reply at once, or propose a log entry.
+
+        Raises ``GraphError``.
+        """
         step: Step = msgpack.decode(context.request_as(MoveStep).step, type=Step)
         transit = self._replica.databases.transit
         stage = stage_of(transit, step.move)

@@ -1,4 +1,4 @@
-"""The branches that a restore brings along with their parent.
+"""Restores a backup's branches together with their parent database.
 
 Their blocks come in the parent's upload, each only once. The log entry that replaces the parent's
 graph also creates them, so no write to the parent can take an id that one of them has used.
@@ -58,7 +58,10 @@ def decide_branches(
 def _replaced(
     parent: DatabaseRecord, directory: DatabaseDirectory, names: Collection[str]
 ) -> tuple[int, ...]:
-    """The numbers of a database's branches, all of which must have one of these names."""
+    """Return the numbers of the existing branches that a restore will replace.
+
+    Raises ``GraphError`` if ``parent`` is a branch, or has a branch that is not in ``names``.
+    """
     if parent.is_branch:
         raise refused(
             f"'{parent.name}' is a branch, and a backup cannot be restored into a branch. Name a "

@@ -28,12 +28,12 @@ from rayft.graph.storage.stored.roots import Lender, open_root
 __all__ = ["BLOCKS_MAGIC", "CHECKPOINT_BYTES", "RestoreParts"]
 
 BLOCKS_MAGIC = b"RFTBLOK1"
-# A checkpoint is due when blocks of this size, before compression, have come since the last one.
+# A checkpoint is due once this many uncompressed bytes of blocks have arrived since the last one.
 CHECKPOINT_BYTES = 32 * 2**20
 
 
 class RestoreParts:
-    """The parts of an upload that have been applied so far.
+    """The parts of an uploaded backup that this server has received through the log so far.
 
     Once the upload is complete, another thread may read ``parts`` and ask for the ``graph``.
     """
@@ -121,7 +121,7 @@ class RestoreParts:
         return ChangedRoots(roots.stored, {**roots.changes, UPLOAD: blocks and blocks.fork()})
 
     def adopt(self, checkpoint: BlockSource) -> None:
-        """Free the memory of the blocks that a new checkpoint has."""
+        """Free the memory of the uploaded blocks that ``checkpoint`` has now stored on disk."""
         if self._blocks is not None:
             self._blocks.adopt(checkpoint)
 

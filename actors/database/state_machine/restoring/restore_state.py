@@ -90,7 +90,7 @@ class StateSteps:
         self._writer.propose(payload, [(context, reply)])
 
     def denials(self, context: RequestContext) -> None:
-        """Answer with the request that gives a standby the denials on this cluster's databases."""
+        """Reply with an ``AccessRequest`` that copies this cluster's DENY rules to a standby."""
         replica, executor = self._replica, self._executor
         for action in (_P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE):
             executor.guard.require(context.request, action)
@@ -106,7 +106,7 @@ class StateSteps:
         executor.reply(context, context.reply(body=_row(request)))
 
     def status(self, context: RequestContext, report: StandbyReport | None) -> None:
-        """Store a standby's report, or else answer with those that are stored."""
+        """Store a standby's progress report. Without a report, reply with the stored ones."""
         replica, executor = self._replica, self._executor
         self._check_first_group()
         executor.guard.require(context.request, _P.ALL_DBMS)

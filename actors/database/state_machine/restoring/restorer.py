@@ -101,7 +101,7 @@ class _Upload:
     size: int
     asked: BeginRestore
     used_at: float
-    blocks: str | None  # the UUID of a graph that comes as blocks
+    blocks: str | None  # the graph's UUID if it is uploaded as blocks; None for a backup file
     splitter: RecordSplitter = field(default_factory=RecordSplitter)
     received: int = 0
     proposed: int = 0
@@ -212,7 +212,7 @@ class Restorer:
         self._answer(context, restore=upload.name, **more)
 
     def _part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
-        """Propose a part of an image in entries, and answer when the last one commits."""
+        """Propose a part of a backup file as log entries, and reply when the last one commits."""
         _check_order(upload, part)
         if not part.offset and part.data.startswith(BLOCKS_MAGIC):
             raise _damaged("it does not have the header of a backup file")
@@ -241,7 +241,7 @@ class Restorer:
                 room.check_growth(block.size, QUERIES_PART)
                 block.unpack()
         except GraphError as error:
-            self._upload = None  # ``sweep`` drops what is in the log
+            self._upload = None  # ``sweep`` discards the parts that are already logged
             raise _damaged(error.message) if isinstance(error, CorruptionError) else error from None
         if not blocks:
             self._executor.reply(context, context.reply())
