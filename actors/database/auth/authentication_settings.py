@@ -1,4 +1,4 @@
-"""The operator's settings for authentication: the first administrator, and an issuer of tokens."""
+"""The operator's authentication settings: the first administrator and the OIDC issuer."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def url_problem(url: str) -> str:
 @appendable
 @dataclass(frozen=True, slots=True)
 class AuthenticationSettings:
-    """Whether clients must log in, and the first administrator; alike on all servers."""
+    """Whether and how clients must log in. All servers should have the same settings."""
 
     enabled: bool = False
     # (name, hashed password) of the administrator that a cluster without users is given.

@@ -1,14 +1,14 @@
-"""Keeps rights with their users, roles and databases when names change or are used again.
+"""Keeps privileges attached to the right user, role or database when names change.
 
 ===========================  =======================================================================
 a branch or a projection     has the ``User.identity`` of its owner, which no other user ever gets
 a privilege on a database    has the database's number (``roles.py``)
-a privilege about a user     has a name, since that may be a token's. RENAME USER rewrites it
-a home                       is a name, since its database need not exist yet. It follows a rename
-a role in a token            is a name. A renamed role's denials still hold for its former names
+a privilege about a user     stores a name, which may be a token user's. RENAME USER updates it a
+home                       is a name, since its database need not exist yet. It follows a rename a
+role in a token            is a name. A renamed role's denials still hold for its former names
 ===========================  =======================================================================
 
-Where a name may come to mean something else, its grants end and its denials stay.
+When a name may be reused for something else, its grants are removed, but its denials remain.
 """
 
 from __future__ import annotations

@@ -75,7 +75,7 @@ _ON_LABELS: Final = (
 
 
 def is_access(privilege: RolePrivilege) -> bool:
-    """Whether a grant or denial is about using a database at all."""
+    """Whether a grant or denial includes the ACCESS privilege on a database."""
     return _P.ACCESS in included_in(privilege.action)
 
 
@@ -93,7 +93,7 @@ def translated(
     """The privileges of some roles in one database, with Memgraph's translated to Rayft's.
 
     ``own`` holds the privileges granted directly to the user, which also form one entry of
-    ``roles``. ``manages`` is what ``may_manage`` says of all privileges of these roles.
+    ``roles``. ``manages`` is the result of ``may_manage`` for all privileges of these roles.
     """
     theirs: list[RolePrivilege] = []
     is_mixed = False

@@ -5,8 +5,8 @@ software writes too::
 
     $scrypt$ln=14,r=8,p=5$<salt>$<hash>          both in base64 without padding
 
-so that a later version may raise their cost and still read old hashes. The parameters are those of
-OWASP's list with the least memory: 16 MiB and about 0.3 s of a core. This cost is intended, so
+A later version can thus raise the cost and still verify old hashes. The parameters are a low-memory
+set from OWASP's recommendations: 16 MiB and about 0.3 s of a core. This cost is intended, so
 hashing must never run in an event loop's thread. It releases the GIL.
 """
 

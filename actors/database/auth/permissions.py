@@ -1,7 +1,7 @@
 """The permissions of a set of roles: the union of their privileges, in which a denial wins.
 
-``Permissions`` belongs to one state of the roles, and works out each answer once. Any thread may
-use it; two threads may work out the same answer, which does no harm.
+``Permissions`` is built for one version of the roles, and caches its results. It is thread-safe
+without locks: two threads may compute the same result, which is harmless.
 """
 
 from __future__ import annotations
@@ -55,7 +55,8 @@ class Allowed:
     def allows(self, action: PrivilegeAction, name: str = "") -> bool:
         """Whether an action on a database or the DBMS is allowed.
 
-        ``name`` is the user, procedure or function that it is about; empty stands for all of them.
+        ``name`` is the user, procedure or function that the action applies to. If it is empty, the
+        action must be allowed for all of them.
         """
         granted = self._granted.get(action, _NO_NAMES)
         denied = self._denied.get(action, _NO_NAMES)
@@ -64,7 +65,7 @@ class Allowed:
         return _covers(action, granted, name) and not _covers(action, denied, name)
 
     def denies(self, action: PrivilegeAction, name: str = "") -> bool:
-        """Whether there is a denial of an action, as opposed to no grant."""
+        """Whether an action is explicitly denied, rather than merely not granted."""
         denied = self._denied.get(action, _NO_NAMES)
         return _covers(action, denied, name) if name else bool(denied)
 
@@ -122,7 +123,7 @@ class Allowed:
 
     @property
     def may_write(self) -> bool:
-        """Whether there is a change of the graph that the user may make."""
+        """Whether the user is allowed at least one kind of write to the graph."""
         return self.restrictions is None or self.restrictions.may_write
 
 
@@ -161,7 +162,7 @@ class Permissions:
         return found
 
     def everywhere(self) -> list[Allowed]:
-        """The permissions in each database, once as if it were the user's home and once not."""
+        """The permissions in each database that a privilege names, as home and as non-home."""
         homes = (False, True)
         return [self.in_database(place, is_home) for place in self._places for is_home in homes]
 
@@ -173,7 +174,7 @@ class Permissions:
 
     @cached_property
     def is_administrator(self) -> bool:
-        """Whether the holder may manage users, roles and privileges, and so can mend anything."""
+        """Whether the holder may manage users, roles and privileges, and so can grant any right."""
         managed = (_P.ALL_DBMS, _P.USER_MANAGEMENT, _P.ROLE_MANAGEMENT, _P.PRIVILEGE_MANAGEMENT)
         needed = {managed[0]}.union(*map(included_in, managed[1:]))
         return all(map(self.general.allows, needed))
@@ -203,12 +204,12 @@ def _covers(action: PrivilegeAction, names: Collection[str], name: str) -> bool:
 
 @lru_cache(maxsize=1_024)
 def _pattern(text: str) -> re.Pattern[str]:
-    """Compile a name in which ``*`` stands for any characters, and ``?`` for one."""
+    """Compile a glob pattern with the wildcards ``*`` and ``?``, such as ``apoc.*``."""
     return re.compile(translate(text.replace("[", "[[]")), re.IGNORECASE)
 
 
 def _in_graph(privilege: RolePrivilege) -> frozenset[graph.Privilege]:
-    """Convert a privilege on a graph to those that the engine enforces."""
+    """Convert a role's ON GRAPH privilege to the privileges that the graph engine enforces."""
     definition = DEFINITIONS[privilege.action]
     names = (privilege.name,) if privilege.name else None
     of_nodes, has_key = privilege.element == NODE, definition.qualifier is Qualifier.KEYS

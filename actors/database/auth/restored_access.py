@@ -1,8 +1,9 @@
-"""The leader's decision on the users, roles and denials of a backup (``saved_access.py``).
+"""Merges a backup's users, roles and denials (``saved_access.py``) into this cluster's.
 
-A restore only adds. Before a graph arrives, its database gets the denials that held for it in the
-backup, and those that the backed-up database has in this cluster now. They go to the roles and
-users that exist here. Roles, grants and users come only on request, after all graphs.
+The leader computes the merge, which only adds. Before a graph arrives, its database gets the
+denials that held for it in the backup, and those that the backed-up database has in this cluster
+now. They go to the roles and users that exist here. Roles, grants and users are restored only on
+request, after all graphs.
 
 A user's login number is the index of the log entry that sets a password, so one change creates one
 user at most.
@@ -41,7 +42,7 @@ from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 
 __all__ = ["AccessReport", "AccessRequest", "decide_access", "readers_of"]
 
-_Pair = tuple[DatabaseRecord, DatabaseRecord]  # a database of the backup, and one of this cluster
+_Pair = tuple[DatabaseRecord, DatabaseRecord]  # (the backup's database, its target in this cluster)
 # The limit on ``User.succeeds``. A user inherits the identity of one user from each cluster whose
 # data was restored here.
 _SUCCEEDED_MAX = 16
@@ -83,10 +84,10 @@ def decide_access(
     *,
     names_successors: bool = False,
 ) -> tuple[UserChange | None, AccessReport]:
-    """The change for a request, or None if nothing changes. Raises ``GraphError``.
+    """Compute the change of users (or None) and the report for RESTORE DATABASE ACCESS.
 
     With ``names_successors``, the triggers of the backup's renamed users pass to the users of the
-    same name in this cluster.
+    same name in this cluster. Raises ``GraphError``.
     """
     try:
         saved = decode_access(request.saved) if request.saved else Users()
@@ -236,7 +237,10 @@ class _AccessMerge:
     # ----------------------------------------------------------------- users and roles
 
     def add_users(self, saved: Users, numbers: Mapping[int, int]) -> None:
-        """Add all roles and their privileges, and the first user who is missing."""
+        """Merge the backup's roles and users, but create at most one new user.
+
+        Other missing users are listed in ``report.waiting``, for later requests.
+        """
         self._add_roles(saved, numbers)
         self._retired = tuple(sorted(set(saved.retired) - set(self._present.retired)))
         has_created = False
@@ -286,7 +290,10 @@ class _AccessMerge:
     def _restrict_namesake(
         self, user: User, roles: list[str], privileges: list[RolePrivilege]
     ) -> None:
-        """Add only denials, because a user of the same name may be another person."""
+        """Give a local user only the denials of the backup's user who has the same name.
+
+        Grants are withheld, because the two may be different people.
+        """
         withheld = [
             name for name in roles if name not in user.roles and not self._only_denies(name)
         ]

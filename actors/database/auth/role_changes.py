@@ -101,12 +101,12 @@ _Privileges: TypeAlias = tuple[RolePrivilege, ...]
 
 
 def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
-    """The error of a change that is not made; ``what``: a sentence without its full stop."""
+    """Build the error for a refused change. ``what`` is a sentence without its full stop."""
     return GraphError(f"{what}. Nothing was changed.", code=code)
 
 
 def role_named(users: Users, name: str) -> UserRole:
-    """The role with a name. Raises ``GraphError`` if there is none."""
+    """Look up a role by name. Raises ``GraphError`` if there is none."""
     role = users.roles.get(name)
     if role is None:
         raise refused(f"There is no role '{name:.100}'; SHOW ROLES lists them")
@@ -329,7 +329,7 @@ def _check_opens_nothing_else(
 
 
 def _user_meant(change: ChangePrivileges, users: Users, name: str) -> User | None:
-    """The user whom a grantee's name means; None if it means a role."""
+    """Resolve a grantee's name to a user; return None if it names a role."""
     user, is_role = users.named(name), change.to_roles and name in users.roles
     if not change.to_users:
         if user is not None and not is_role:

@@ -3,7 +3,8 @@
 A privilege names its database by number, and numbers are never used again. So the privileges on a
 dropped database mean nothing, and do not pass to a new database of the same name.
 
-Five roles are built in and cannot be changed. Every user also has ``PUBLIC``, whose privileges can.
+Five roles are built in and cannot be changed. Every user also has ``PUBLIC``, whose privileges can
+be changed.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ class RolePrivilege(Struct, frozen=True, array_like=True, gc=False):
     # which later statements replace the privilege, so an older release that ignores this field
     # enforces the same rights.
     label_set: str = ""
-    condition: str = ""  # an encoded ``PropertyCondition``, for a privilege FOR a pattern
+    condition: str = ""  # an encoded ``PropertyCondition``, if the privilege is property-based
 
 
 class RoleChange(Struct, frozen=True, array_like=True, gc=False):
@@ -112,7 +113,7 @@ class UserRole:
 
     @cached_property
     def conditions(self) -> frozenset[PropertyCondition]:
-        """The conditions of the privileges FOR a pattern."""
+        """The decoded conditions of the role's property-based privileges."""
         texts = {each.condition for each in self.privileges if each.condition}
         return frozenset(map(PropertyCondition.decode, texts))
 
@@ -133,7 +134,7 @@ class UserRole:
         return UserRole(map(resolved, self.privileges)) if self.personal_operands else self
 
     def changed(self, change: RoleChange) -> UserRole:
-        """The role after a change."""
+        """Return a copy of this role with ``change`` applied."""
         privileges = dict(self.privileges)
         for privilege in change.removed:
             privileges.pop(privilege, None)
@@ -166,7 +167,8 @@ _ADMIN: Final = (
     _P.ALL_DBMS,
 )
 
-# Neo4j has roles of these names. Unlike there, an editor may use new labels, types and keys.
+# The built-in roles, named as in Neo4j. Unlike in Neo4j, ``editor`` may create new labels, types
+# and property keys.
 BUILT_IN: Final[Mapping[str, UserRole]] = {
     "admin": _granted(*_ADMIN),
     "architect": _granted(*_ARCHITECT),

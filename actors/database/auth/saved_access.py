@@ -1,4 +1,4 @@
-"""Users, roles and privileges as a backup holds them. ``restored_access.py`` brings them back.
+"""Serializes users, roles and privileges for backups. ``restored_access.py`` restores them.
 
 Every backup holds the denials on its databases, because a grant ON GRAPH * would otherwise open a
 restored database to those who were denied it. Only on request does it hold all users and roles.
@@ -53,7 +53,7 @@ def denials_of(role: UserRole, places: Iterable[int]) -> list[RolePrivilege]:
 
 
 def denials_on(users: Users, databases: Collection[DatabaseRecord]) -> Users:
-    """Only the denials that hold in some databases, with no grant and no password.
+    """Reduce ``users`` to the denials that apply to ``databases``, without grants or passwords.
 
     The result includes the users with such denials of their own, and those whose home is among the
     databases. It also includes renamed users, so that their triggers find a successor.

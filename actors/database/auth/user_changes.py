@@ -102,7 +102,7 @@ class SetRoles:
 
 @dataclass(frozen=True, slots=True)
 class FirstAdministrator:
-    """A request to create the operator's administrator, if no other one can log on."""
+    """A request to create the configured administrator, if the cluster has no active one."""
 
     name: str
     password: str  # hashed
@@ -157,7 +157,7 @@ def change_from(record: Mapping[str, Any]) -> Change:
 
 
 def privileges_for(change: Change) -> list[PrivilegeAction]:
-    """The privileges that whoever asks for a change needs."""
+    """The privileges that a user needs in order to make ``change``."""
     p = PrivilegeAction
     match change:
         case CreateUser():
@@ -206,10 +206,10 @@ def decide(
     asker: User | None = None,
     unique: str = "",
 ) -> UserChange | None:
-    """Decide a change that ``asker`` requests; ``None`` if it changes nothing.
+    """Validate the change that ``asker`` requests, and compute the ``UserChange`` for the log.
 
-    ``unique`` is a random text for the id of a new user, and empty while the log cannot hold ids.
-    Raises ``GraphError``: it is refused.
+    Returns None if it has no effect, and raises ``GraphError`` if it is refused. ``unique`` is a
+    random string for a new user's id; it is empty while the log's format does not support ids.
     """
     decided = _decided(change, users, directory, asker, unique)
     if decided is None:
@@ -250,7 +250,7 @@ def _decided(
 def _with_room(
     change: Change, users: Users, directory: DatabaseDirectory, asker: User | None, unique: str
 ) -> UserChange:
-    """Decide a change together with the removal of all privileges on dropped databases."""
+    """Compute a change, and free space for it by removing the privileges on dropped databases."""
     removal = role_changes.without_dropped_databases(users, directory)
     decided = _decided(change, users.changed(removal, 0), directory, asker, unique) or UserChange()
     return replace(

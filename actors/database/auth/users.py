@@ -284,7 +284,7 @@ class Users:
 
     @cached_property
     def condition_keys(self) -> frozenset[str]:
-        """The properties whose values decide what some user sees."""
+        """The property keys that occur in the conditions of property-based privileges."""
         return frozenset(each.key for role in self.roles.values() for each in role.conditions)
 
     @cached_property
@@ -379,12 +379,12 @@ def unique_text(cluster_id: str, random_text: str) -> str:
 
 
 def user_id(name: str, unique: str) -> str:
-    """The id for a new user. It contains the name, so a dropped user's objects can show that."""
+    """Build a new user's id. It contains the name, so a dropped owner can still be displayed."""
     return f"{name}{_ID_SEPARATOR}{unique}"
 
 
 def name_problem(name: str, what: str = "user") -> str:
-    """Why no user, or no role, can have a name; empty if one can."""
+    """Why ``name`` is invalid for a user or role (``what``); "" if it is valid."""
     if not 1 <= len(name) <= NAME_CHARS_MAX:
         return f"a {what}'s name must have 1 to {NAME_CHARS_MAX} characters"
     # A colon or slash would end the name in files and variables that hold "name:password".

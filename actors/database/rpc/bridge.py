@@ -78,7 +78,7 @@ def bridge_secret() -> bytes:
     return hmac.digest(ray_token().encode(), b"rayft: calls between Ray clusters", "sha256")
 
 
-# --- The caller's end -----------------------------------------------------------------------------
+# --- The calling side -----------------------------------------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +120,7 @@ class BridgedCall:
 
 
 class _Line:
-    """The connection to one server, which is made when somebody calls."""
+    """A connection to one remote server's ``Switchboard``, opened on demand."""
 
     def __init__(self, endpoint: str) -> None:
         self._endpoint = endpoint
@@ -219,17 +219,18 @@ def as_seen_from_afar(ours: Sequence[Introduction], endpoint: str) -> list[Intro
     ]
 
 
-# --- The end of the actors ------------------------------------------------------------------------
+# --- The receiving side ---------------------------------------------------------------------------
 
 
 class Switchboard:
-    """Passes calls on to the server that it is part of, and to that server's gateways.
+    """Forwards calls from other Ray clusters to the local server and its gateways.
 
     Args:
         server: the Ray handle of the server's actor.
-        describe: the fields of its ``Introduction``, or None before it has started.
-        gateways: those of this server, as they are known now.
-        beside: the servers that this host has in other groups.
+        describe: returns the fields of the server's ``Introduction``, or None before it has
+            started.
+        gateways: returns the server's currently known gateways.
+        beside: returns this host's servers in other groups.
     """
 
     def __init__(

@@ -1,9 +1,9 @@
-"""A server's channels: direct connections that carry what Ray calls would carry, 50 times as fast.
+"""A server's channels: direct socket connections that replace Ray calls, 50 times as fast.
 
 A server listens (``connection.py`` says where) and connects to each server that is introduced to
-it. A channel between two servers carries messages one way, from the one that connected; one with a
-gateway, which always is the one that connects, carries requests and replies. After the handshake,
-the server loop itself receives (``poller.py``), into the same mailbox as Ray's threads do.
+it. A channel between two servers is one-way, from the server that connected. A gateway opens its
+own channel, which carries both requests and replies. After the handshake, the server loop reads the
+socket itself (``poller.py``), and puts messages into the same mailbox as Ray's threads do.
 
 Correctness does not depend on channels. Without one, Ray calls carry the messages. When one breaks,
 Raft resends its lost messages, the gateway resends its requests (``message_order.py``), and this
@@ -83,7 +83,7 @@ class MessageReceiver(Protocol):
         """Take a numbered message with requests from a gateway."""
 
     def taken(self, gateway: int) -> int:
-        """The number up to which that gateway's messages have been taken."""
+        """The sequence number up to which the gateway's messages have been delivered."""
 
     def unreachable(self, peer: int) -> None:
         """Report that messages to another server may have been lost."""
@@ -136,12 +136,12 @@ class _GatewayChannel:
 class Channels:
     """A server's direct connections to other servers and to gateways.
 
-    Any thread may call all methods. ``resend`` takes the replies whose channel has broken.
-    A reader listens in the same way, with its server's ``secret``.
+    Any thread may call all methods. ``resend`` is called with the unacknowledged replies of a
+    broken channel. A reader listens in the same way, with its server's ``secret``.
 
     Args:
-        serve_reader: takes the connection of the reader with a number, and must release it.
-        gateway_closed: is told the key of a gateway whose channel has ended.
+        serve_reader: is called with a reader's number and connection, which it must release.
+        gateway_closed: is called with the key of a gateway whose channel has ended.
     """
 
     def __init__(
@@ -310,7 +310,7 @@ class Channels:
         _in_thread("channel", lambda: self._serve(stranger))
 
     def _turn_out(self) -> None:
-        """Close unauthenticated connections that take too long, or the oldest of too many."""
+        """Close unauthenticated connections that timed out or exceed the limit, oldest first."""
         oldest = time.monotonic() - STRANGER_SECONDS_MAX
         with self._lock:
             while self._strangers and (
@@ -319,7 +319,7 @@ class Channels:
                 _cut(self._strangers.popleft()[1])
 
     def _serve(self, stranger: tuple[float, socket.socket]) -> None:
-        """Authenticate an accepted connection, and hand it to whoever receives on it."""
+        """Authenticate an accepted connection, and pass it to the handler for its kind of peer."""
         accepted = stranger[1]
         connection = None
         try:
@@ -355,7 +355,7 @@ class Channels:
             self._receive_from_gateway(connection, greeting)
 
     def _tell_of_stranger(self, error: Exception) -> None:
-        """Log a refused connection, but seldom, so that strangers cannot fill the disk."""
+        """Log a refused connection, with a rate limit so that attackers cannot fill the disk."""
         if time.monotonic() - self._stranger_logged > TELL_SECONDS:
             self._stranger_logged = time.monotonic()
             log.warning("a connection was refused", error=str(error))
@@ -401,7 +401,10 @@ class Channels:
 
 
 def frame_cutter(take: Callable[[ChannelFrame], None]) -> Callable[[bytes], bool]:
-    """A function that passes a stream's frames to ``take``, and returns False if one is garbage."""
+    """Return a callback that splits received bytes into frames, and passes each to ``take``.
+
+    The callback returns False if the data is malformed.
+    """
     reader = FrameReader()
 
     def take_bytes(data: bytes) -> bool:

@@ -1,4 +1,4 @@
-"""Requests and replies as bytes. A message holds all that waits for one receiver.
+"""Serializes requests and replies. One message holds a batch of them for one receiver.
 
 A message is eight zero bytes and a MessagePack array. Nothing is ever pickled.
 """
@@ -27,7 +27,7 @@ __all__ = [
 # The size of one message between actors. A larger batch is sent in several.
 MESSAGE_BYTES_MAX = 8 * 2**20
 
-# The kinds of requests that are sent.
+# All request classes that can be sent, which are those with a positive tag.
 KINDS: tuple[type[Request], ...] = tuple(
     kind
     for kind in vars(requests).values()
@@ -50,7 +50,7 @@ def encode_requests(batch: Sequence[Request]) -> bytes:
 
 
 def decode_requests(data: bytes) -> list[Request]:
-    """The requests of a message. Raises ``ValueError`` if it is damaged."""
+    """Decode a batch of requests. Raises ``ValueError`` if the message is damaged."""
     body = _body(data)
     try:
         try:
@@ -63,7 +63,7 @@ def decode_requests(data: bytes) -> list[Request]:
 
 
 def _decode_one(raw: Raw) -> Request:
-    """Decode one request of a message that has something from a newer version in it."""
+    """Decode a single request. One that only a newer version understands becomes ``Unknown``."""
     try:
         request: Request = msgpack.decode(raw, type=_ANY_KIND)
     except ValidationError:
@@ -79,7 +79,7 @@ def encode_replies(replies: Sequence[Reply]) -> bytes:
 
 
 def decode_replies(data: bytes) -> list[Reply]:
-    """The replies of a message. Raises ``ValueError`` if it is damaged."""
+    """Decode a batch of replies. Raises ``ValueError`` if the message is damaged."""
     try:
         return _decode_replies(_body(data))
     except MsgspecError as error:

@@ -35,7 +35,7 @@ def _rows(planned: BranchMerge, sees_schema: bool) -> Iterator[dict[str, Any]]:
 
 
 def encode_rows(planned: BranchMerge, sees_schema: bool) -> list[bytes]:
-    """The rows for a reply, each a packed map."""
+    """Encode a merge's conflicts as PackStream maps, up to the size limit of a reply."""
     encoded, size = [], 0
     for packed in map(packer_for(HANDLE_DIALECT).pack, _rows(planned, sees_schema)):
         encoded.append(packed)
@@ -45,12 +45,12 @@ def encode_rows(planned: BranchMerge, sees_schema: bool) -> list[bytes]:
 
 
 def decode_row(encoded: bytes) -> list[Any]:
-    """The values of ``COLUMNS`` in a row."""
+    """Decode a conflict row into a list of values, in the order of ``COLUMNS``."""
     return list(map(decode_parameters(encoded, HANDLE_DIALECT, RESULTS).get, COLUMNS))
 
 
 def conflict_error(branch: str, planned: BranchMerge, sees_schema: bool) -> GraphError:
-    """The error of a merge that has conflicts, which names the first ones."""
+    """Build the error for a merge with conflicts. Its message lists the first few."""
     lines = "\n".join(map(_line, islice(_rows(planned, sees_schema), _CONFLICTS_IN_ERROR)))
     remedy = "Make the two sides agree, or add ON CONFLICT KEEP BRANCH or ON CONFLICT KEEP PARENT"
     if planned.winner is not None:

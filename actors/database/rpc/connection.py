@@ -1,19 +1,19 @@
-"""Sockets under the channels: where a server listens, how it is reached, and encryption.
+"""The socket layer of channels: endpoints, socket options, TLS and non-blocking sends.
 
-A server has up to two *endpoints*, texts that travel with its introduction:
+A server has up to two *endpoints*, which are strings in its ``Introduction``:
 
     unix:NAME        a Unix socket in Linux's abstract namespace: no file, so a data directory's
                      path may be long, and nothing is left to remove; only processes of the same
-                     user, or root's, are heard
+                     user, or root's, may connect
     tcp:HOST:PORT    for other hosts; encrypted where Ray's own connections are (``RAY_USE_TLS``),
                      with the same certificates. On systems without such Unix sockets also for a
                      cluster on one machine, on its loopback address
 
 A dialer tries the endpoints in this order. A Unix socket is reachable only on its own host.
 
-A ``Connection`` serves threads. ``send`` never waits: what the socket does not take is written by
-a thread of the connection's own, up to a limit. Its socket is a non-blocking one, because macOS
-waits in ``send`` on a blocking socket despite ``MSG_DONTWAIT``.
+A ``Connection`` is for threaded code. ``send`` never blocks: data that the socket does not accept
+is buffered, up to a limit, and written by a background thread. Its socket is a non-blocking one,
+because macOS waits in ``send`` on a blocking socket despite ``MSG_DONTWAIT``.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ HANDSHAKE_BYTES_MAX = 64 * 1024
 
 
 def target_of(endpoint: str) -> tuple[int, str | tuple[str, int]] | None:
-    """Family and address of an endpoint; None if it cannot be reached from here."""
+    """Parse an endpoint into its socket family and address; None if invalid or unsupported."""
     kind, _, rest = endpoint.partition(":")
     if kind == "unix" and HAS_UNIX_SOCKETS:
         return socket.AF_UNIX, "\0" + rest
@@ -156,7 +156,7 @@ def _context(protocol: ssl._SSLMethod) -> ssl.SSLContext:
 
 
 class Encryption:
-    """The TLS state of one connection, kept apart from the socket because threads share that.
+    """The TLS state of one connection. It is separate from the socket, which threads share.
 
     ``encrypt`` and ``decrypt`` must not run at the same time.
     """

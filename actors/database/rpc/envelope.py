@@ -53,7 +53,7 @@ def lost_directory_text(server_id: int) -> str:
 
 
 class EnvelopeSealer:
-    """The envelope of one server: seals its own messages and opens those of its peers.
+    """Wraps a server's outgoing messages in envelopes, and validates and unwraps incoming ones.
 
     Args:
         server_id, incarnation, cluster_id, directory: this server's own.
@@ -97,7 +97,7 @@ class EnvelopeSealer:
 
     @property
     def known_directories(self) -> dict[int, str]:
-        """Directories of the members, as far as they are known, by server id."""
+        """The known data directory id of each member, keyed by server id."""
         known = {**self._remembered, **self._declared}
         return {i: d for i, d in known.items() if i in self._members}
 
@@ -107,7 +107,7 @@ class EnvelopeSealer:
         self._taken_heads, self._own_head = {}, self._new_head()
 
     def set_members(self, directories: Mapping[int, str]) -> None:
-        """Set the current members' ids, each with the directory that the membership names."""
+        """Set the current members, as a map from server id to data directory id (or "")."""
         self._members = frozenset(directories)
         self._declared = {i: d for i, d in directories.items() if d}
         self._taken_heads = {}
@@ -124,7 +124,7 @@ class EnvelopeSealer:
 
     @property
     def all_alike(self) -> bool:
-        """Whether no member is known to run a version with another format; for any thread."""
+        """Whether all members are, as far as known, on this server's newest format. Thread-safe."""
         members = self._members
         return all(f == self.newest_format for p, f in self._formats.copy().items() if p in members)
 
@@ -210,7 +210,10 @@ class EnvelopeSealer:
         return int.from_bytes(data[3:7], "little") if is_readable else 0
 
     def open(self, data: bytes, refusals: dict[int, str]) -> list[bytes]:
-        """Return the messages in an envelope, or none, with the reason put in ``refusals``."""
+        """Unwrap an envelope, and return its messages.
+
+        If the sender is rejected, return an empty list, and record the reason in ``refusals``.
+        """
         offset = _HEAD.size
         sender = self._taken_heads.get(data[:offset])
         if sender is None:
@@ -229,7 +232,7 @@ class EnvelopeSealer:
         return messages
 
     def _check_head(self, data: bytes, refusals: dict[int, str]) -> int:
-        """Check an envelope's head, and return where its messages begin; 0 to reject it."""
+        """Validate an envelope's header; return the offset of its messages, or 0 to reject it."""
         if not self.sender_of(data):
             return 0
         # Read before the check, because another thread may ``join`` meanwhile.

@@ -82,7 +82,7 @@ class FrameKind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Greeting:
-    """The first thing that is sent on a channel."""
+    """The first handshake message on a channel, which the connecting side sends."""
 
     caller: CallerKind
     sender: int  # a server's id, or a gateway's key
@@ -135,7 +135,7 @@ class Greeting:
 
 @dataclass(slots=True)
 class ChannelFrame:
-    """A message with the numbers that keep its order."""
+    """A message with its sequence number, and the number that it acknowledges."""
 
     kind: int
     number: int

@@ -35,7 +35,7 @@ class Introduction:
     version: str = ""  # Rayft's version, for display
     process: int = 0  # gateway: its number among the processes that share one Bolt port
     open: bool = False  # gateway: every client is an administrator
-    exact_reads: bool = False  # unused; it holds the place of later fields in pickles
+    exact_reads: bool = False  # unused; a placeholder that keeps later fields' pickle positions
     # Server: the endpoints at which it listens for channels (``connection.py``), and the secret
     # with which both ends of a channel authenticate.
     endpoints: tuple[str, ...] = ()

@@ -66,9 +66,9 @@ def socket_path(data: Path | str, port: int) -> Path:
 
 
 def found_sockets(database: str = "") -> dict[str, list[Path]]:
-    """Sockets by database, those of the lowest Bolt port first; some may be dead.
+    """Find the local gateways' sockets, grouped by database and sorted by Bolt port.
 
-    If ``database`` is given, only its sockets are returned.
+    Some sockets may be stale. If ``database`` is given, only its sockets are returned.
     """
     private = private_directory()
     if not is_private(private):

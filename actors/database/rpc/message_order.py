@@ -32,7 +32,7 @@ T = TypeVar("T")
 
 
 class Unacknowledged(Generic[T]):
-    """Numbered messages that the other end may not have."""
+    """A resend buffer: sent messages and their sequence numbers, kept until acknowledged."""
 
     def __init__(self) -> None:
         self.last = 0  # the number of the most recent message
@@ -65,7 +65,7 @@ class OrderedSender:
 
     Args:
         call: sends (stream, number, message) by a Ray call; may raise.
-        stream: names this run of numbers; a later one has a higher name.
+        stream: identifies this sequence of message numbers. A later sender has a higher one.
     """
 
     def __init__(self, call: Callable[[int, int, bytes], None], stream: int) -> None:
@@ -122,7 +122,7 @@ class Receiver:
         self._missing_since: float | None = None
 
     def take(self, stream: int, number: int, message: bytes, now: float) -> list[bytes]:
-        """Take a numbered message, and return the messages that are now due, in order."""
+        """Accept a message, and return all messages that can now be delivered in order."""
         if stream < self.stream:
             return []
         if stream > self.stream:
@@ -137,7 +137,7 @@ class Receiver:
         return self._in_order(now)
 
     def sweep(self, now: float) -> list[bytes]:
-        """Give up on a missing message after a while, and return those that waited for it."""
+        """Skip a missing message after a timeout, and return the messages held back for it."""
         since = self._missing_since
         if not self._early or since is None or now - since < MISSING_SECONDS_MAX:
             return []

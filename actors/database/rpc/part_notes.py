@@ -1,7 +1,8 @@
-"""The messages by which processes share the parts of a parallel read (``parts/``, format 6).
+"""Messages that distribute the parts of a parallel read among processes (``parts/``).
 
-The *coordinator* is the process that has the statement, and a *helper* is another one. Notes may be
-lost or doubled. Fields travel by position: append new ones, with defaults.
+They exist from format 6 on. The *coordinator* is the process that runs the statement, and a
+*helper* runs parts for it. Messages may be lost or duplicated. Fields are serialized by position,
+so append new ones, with defaults.
 """
 
 from __future__ import annotations
@@ -63,7 +64,7 @@ class Hold(_NoteBody, tag=1, frozen=True):
 
 
 class Holding(_NoteBody, tag=2, frozen=True):
-    """The answer to ``hold``."""
+    """A helper's answer to a ``Hold`` message."""
 
     hold: Hold
     applied: int  # the helper's log index

@@ -107,7 +107,7 @@ class DiskRoom:
 
 @dataclass(frozen=True, slots=True)
 class MemoryRoom:
-    """A note to the leader with the memory of the sender's data as of log index ``index``."""
+    """Reports to the leader how much memory the sender's data uses at log index ``index``."""
 
     data_bytes: int
     limit_bytes: int
@@ -116,7 +116,7 @@ class MemoryRoom:
 
 @dataclass(frozen=True, slots=True)
 class EmptyEntryWanted:
-    """A request that the leader make the log reach ``index``, if need be by an empty entry."""
+    """Asks the leader to extend the log to ``index``, with an empty entry if necessary."""
 
     index: int
 

@@ -1,4 +1,4 @@
-"""Lets one thread wait for all channels at once, and for other threads that wake it."""
+"""Lets one thread wait for data on all channels at once. Other threads can wake it."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Poller:
             self._waking.send(b"\0")
 
     def wait(self, seconds: float) -> list[Callable[[], None]]:
-        """Wait until something arrives, and return the functions that receive it."""
+        """Wait up to ``seconds`` for data, and return a callback for each readable socket."""
         return [key.data for key, _ in self._selector.select(min(seconds, WAIT_SECONDS_MAX))]
 
     def close(self) -> None:

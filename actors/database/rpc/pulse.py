@@ -1,4 +1,4 @@
-"""A server's pulse: a few numbers in shared memory, by which its gateway sees that it is stalled.
+"""A server's pulse: a heartbeat in shared memory, from which its gateway detects stalls.
 
 The server loop publishes the deadline of its next turn. A stalled server cannot report its stall,
 but another process on the host can see that the deadline has passed. Both use ``server_clock``.

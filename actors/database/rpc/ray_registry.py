@@ -1,9 +1,9 @@
 """The entries in Ray's key-value store by which programs find a database's gateways.
 
-Ray's head has a table of keys and values. Each gateway writes an ``Entry`` there when it starts,
-and a program reads them all: through the Ray that it is part of, or, given the address of Ray's
-head, by one call there, for which it need not join the cluster. Whoever can read the table can run
-code on every host of the cluster, so the secret in an entry grants no additional access.
+Each gateway writes an ``Entry`` to the key-value table of Ray's head when it starts. A program
+reads the entries through its own Ray connection. Given the head's address, it can also query the
+head directly, without joining the cluster. Whoever can read the table can run code on every host of
+the cluster, so the secret in an entry grants no additional access.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def entries_at(address: str) -> list[Entry]:
     """Read the gateways' entries from the Ray head at host:port.
 
     Raises:
-        ConnectionError: it does not answer; says why.
+        ConnectionError: the request to the head failed; the message gives the reason.
     """
     import grpc
     from ray._private.authentication import authentication_utils
@@ -97,7 +97,7 @@ def _entry(value: bytes) -> Entry:
 
 
 def ray_token() -> str:
-    """Ray's token of this user, as Ray itself looks for it; empty if tokens are switched off."""
+    """Find this user's Ray authentication token as Ray does; "" if there is none in use."""
     if (os.environ.get("RAY_AUTH_MODE") or "token").lower() != "token":
         return ""  # ignore token files left by earlier clusters, which may differ between hosts
     file = os.environ.get("RAY_AUTH_TOKEN_PATH") or "~/.ray/auth_token"

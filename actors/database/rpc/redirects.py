@@ -1,4 +1,4 @@
-"""The refusals by which a server sends a gateway to the group that has a database.
+"""Redirects: errors with which a server points a gateway to the group that holds a database.
 
 Each says that nothing was done. A gateway resends a request that does not belong to an open
 transaction (``gateway/cluster/locator.py``). The client of an open transaction gets the error, and
@@ -19,7 +19,7 @@ _DETAIL: Final = b"DatabaseInAnotherGroup"
 
 
 class Redirect(GraphError):
-    """This group does not serve the database now. ``group`` does; None if that is not decided."""
+    """The database is not served here. ``group`` serves it, or is None during a move."""
 
     def __init__(self, group: int | None) -> None:
         super().__init__(
@@ -42,7 +42,7 @@ def elsewhere(group: int) -> Redirect:
 
 
 def moving() -> Redirect:
-    """The error for a database that is arriving or leaving. The gateway asks here again."""
+    """The redirect for a database that is moving. The gateway retries at the same group."""
     return Redirect(None)
 
 

@@ -19,7 +19,7 @@ __all__ = [
 
 
 class _Note(Struct, array_like=True, frozen=True):
-    """Fields travel by position: append new ones, with defaults."""
+    """The base of repair messages. Fields are positional: append new ones, with defaults."""
 
 
 class BlocksWanted(_Note, tag=1, frozen=True):
@@ -59,7 +59,7 @@ class CheckpointOffered(_Note, tag=4, frozen=True):
 
 
 class DamageReport(_Note, tag=5, frozen=True):
-    """Tells the leader of the sender's damage or silent gateway; empty once that is repaired."""
+    """Reports damage or an unresponsive gateway to the leader. An empty report clears them."""
 
     notes: tuple[ServerNote, ...]
 

@@ -31,10 +31,10 @@ class Status(IntEnum):
     ABSENT = 6  # to Outcome and Settle: the write was not committed, and never will be
     FORGOTTEN = 7  # to Outcome and Settle: the write is too old for its outcome to be known
     LOST = 8  # the server has answered, but could not keep the answer
-    DECLINED = 9  # by a reader, or to ``only_if_small``: another server is to run the statement
-    ABORTED = 10  # unasked: the server has ended the open transaction with this id
-    RUNNING = 11  # before a reader's answer: the statement is not small, and has begun to run
-    READERS = 12  # unasked, after WatchReaders: ``body`` is a ``ReaderList`` as MessagePack
+    DECLINED = 9  # the statement must run elsewhere (from a reader, or for ``only_if_small``)
+    ABORTED = 10  # a notification: the server has aborted the open transaction with this id
+    RUNNING = 11  # a reader's interim notification: the statement has started, and may take long
+    READERS = 12  # a notification after WatchReaders: ``body`` is a ``ReaderList`` as MessagePack
 
 
 SUCCESSES = frozenset((Status.DONE, Status.MORE, Status.PARTIAL))
@@ -57,7 +57,7 @@ class Reply(Struct, array_like=True, gc=False):
     committed: bool = False  # MORE, PARTIAL: the rows are those of a write that is committed
     stale: bool = False  # NOT_LEADER: the server's state is older than the read allows
     unwritten: bool = False  # the open transaction has nothing to commit so far
-    database: str = ""  # to a Begin that has succeeded: the name of its database, never an alias
+    database: str = ""  # after a successful Begin: the database's real name, never an alias
 
     def answering(self, request: Request) -> Reply:
         """Tag this reply with the attempt number of ``request``, and return it."""

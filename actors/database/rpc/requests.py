@@ -70,7 +70,7 @@ __all__ = [
     "WatchReaders",
 ]
 
-# The ``staleness_ms_max`` of a read that takes whatever its server has, however old it is.
+# The value of ``staleness_ms_max`` for a read that accepts arbitrarily stale data.
 ANY_STALENESS = 2**32 - 1
 
 
@@ -102,8 +102,8 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
     attempt: int = 0
     term: int = 0  # the term in which the server must lead; 0 if it need not lead
     acknowledged: int = 0  # the gateway has answered its clients for all ids below this one
-    login: int = CLUSTER  # who asks, as in ``auth/users.py``
-    token_user: TokenUser | None = None  # who asks, if ``login`` is NOBODY
+    login: int = CLUSTER  # the requesting client's login number (``auth/users.py``)
+    token_user: TokenUser | None = None  # the requesting user, if ``login`` is NOBODY
     impersonated: str = ""  # the user with whose rights the request is to run
     connection: int = 0  # the client's connection, which owns its cursors and transactions
     timeout_ms: int = 0  # 0 means the server's limit
@@ -119,7 +119,7 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
 
 
 class StateRequest(Request, kw_only=True, tag=-1):
-    """The base of requests that need a state of the database, and say how new it must be."""
+    """The base of requests that read the database's state, with their freshness requirements."""
 
     read_only: bool = False  # any server may answer; otherwise only the leader does
     # With ``read_only``: only the leader answers, once a majority has confirmed that it leads.
@@ -199,7 +199,7 @@ class Commit(Request, kw_only=True, tag=5):
     """Commit an open transaction. The reply's ``index`` is its bookmark."""
 
     transaction: int
-    metadata: bytes = b""  # replaces that of ``Begin``, after ``tx.setMetaData``
+    metadata: bytes = b""  # replaces ``Begin.metadata`` after a call of ``tx.setMetaData``
 
 
 class Rollback(Request, kw_only=True, tag=6):
@@ -209,7 +209,7 @@ class Rollback(Request, kw_only=True, tag=6):
 
 
 class Release(Request, kw_only=True, tag=7):
-    """Forget a transaction without writes, which the gateway has committed. It has no reply."""
+    """Close a transaction that has not written, and that the gateway has ended. No reply."""
 
     transaction: int
 
@@ -221,7 +221,7 @@ class Cancel(Request, kw_only=True, tag=8):
 class Outcome(StateRequest, kw_only=True, tag=9):
     """Ask a leader whether this gateway's request ``write`` was committed in an earlier term.
 
-    ``statement`` is that of an autocommit write, without its parameters.
+    ``statement`` is the original statement of an autocommit write, without its parameters.
     """
 
     write: int
@@ -229,7 +229,10 @@ class Outcome(StateRequest, kw_only=True, tag=9):
 
 
 class Settle(Request, kw_only=True, tag=10):
-    """Ask whether the transaction with a key was committed. If it was not, it never will be."""
+    """Ask whether the transaction with this idempotency key was committed.
+
+    If it was not, the leader ensures that it never will be.
+    """
 
     idempotency_key: bytes
     since: int = 0  # a log index from before the transaction was first sent
@@ -264,7 +267,7 @@ class Terminate(Request, kw_only=True, tag=13):
 
 
 class QueryStatistics(Request, kw_only=True, tag=14):
-    """Ask a server for the totals of its statements (``query_totals.py``), or have it drop them."""
+    """Fetch a server's query statistics (``query_totals.py``), or ``reset`` them."""
 
     reset: bool = False
 
@@ -340,10 +343,10 @@ class FindDatabase(StateRequest, tag=37):
 
 
 class ShowDatabases(StateRequest, kw_only=True, tag=38):
-    """List the databases that the user may see, or those of them that have one of ``names``.
+    """List the databases that the user may see, optionally filtered by ``names``.
 
     The reply's value is a map: ``records`` (``directory.encode_records``), the name of the user's
-    ``home`` database, and whether the directory is ``inherited``.
+    ``home`` database, and whether the ``DatabaseDirectory`` is ``inherited``.
     """
 
     names: list[str] | None = None  # an empty name stands for the home database
@@ -351,7 +354,7 @@ class ShowDatabases(StateRequest, kw_only=True, tag=38):
 
 
 class ShowBranches(StateRequest, kw_only=True, tag=45):
-    """List the branches that the user may see, or those of them that have one ``parent``.
+    """List the branches that the user may see, optionally only those of ``parent``.
 
     The reply's value is a map: ``records``, and the ``bytes`` of memory that each takes by itself.
     """
@@ -360,10 +363,10 @@ class ShowBranches(StateRequest, kw_only=True, tag=45):
 
 
 class ShowPast(StateRequest, kw_only=True, tag=50):
-    """List the databases that keep their past and that the user may see, or the one with ``name``.
+    """List the visible databases that retain history for time travel, or only ``name``.
 
-    The reply's value has a list for each: its name, its retention in seconds, its oldest moment in
-    milliseconds since 1970, and the bytes that its past takes and may take.
+    The reply has one list per database: its name, its retention in seconds, its oldest point in
+    time in milliseconds since 1970, and the size and size limit of its history in bytes.
     """
 
     name: str = ""
@@ -379,7 +382,7 @@ class ChangeDatabases(Request, kw_only=True, tag=39):
 
 
 class Backup(StateRequest, kw_only=True, tag=30):
-    """Read a server's graph as rows of bytes (``execution/backup.py``)."""
+    """Stream a backup of a server's graph, as rows of bytes (``execution/backup.py``)."""
 
     statement: Statement
 
@@ -393,7 +396,7 @@ class Restore(_WithStatement, kw_only=True, tag=32):
 
 
 class ChangeLog(Request, kw_only=True, tag=33):
-    """Set up the change log, or apply transactions of a followed database."""
+    """Configure change data capture, or apply a source cluster's transactions on a standby."""
 
     change: bytes  # a PackStream map: see ``cdc.py``
 
@@ -403,7 +406,7 @@ class ChangeLog(Request, kw_only=True, tag=33):
 
 
 class Register(Request, kw_only=True, tag=34):
-    """Keep a user's function under a name, or forget it if ``registration`` is empty."""
+    """Register a user-defined function, or unregister it if ``registration`` is empty."""
 
     name: str
     registration: bytes = b""
@@ -427,7 +430,7 @@ class ShowLanguage(Request, tag=36):
 
 
 class Identify(StateRequest, kw_only=True, tag=40):
-    """Ask for what a gateway needs to check a user's password (``user_registry.py``).
+    """Look up a user's password hash and status, for a login (``user_registry.py``).
 
     With ``read_only`` the server answers at once from what it knows.
     """
@@ -473,7 +476,7 @@ class ReadCatalog(StateRequest, kw_only=True, tag=60):
     """Ask for a ``groups.status.GroupStatus``, as JSON. With ``read_only`` it comes at once."""
 
     with_counts: bool = False
-    sizes_of: list[int] = []  # the numbers of databases; only with ``read_only``
+    sizes_of: list[int] = []  # the numbers of the databases to measure; needs ``read_only``
 
 
 class ChangeGroups(Request, kw_only=True, tag=61):
@@ -509,7 +512,7 @@ class KeepCatalog(Request, kw_only=True, tag=64):
 
 
 class MoveStep(Request, kw_only=True, tag=70):
-    """Ask a leader for a step of a move. The reply is a ``MoveAnswer`` as MessagePack."""
+    """Run one step of a database move on a leader. The reply is a MessagePack ``MoveAnswer``."""
 
     step: bytes  # MessagePack: see ``moves/protocol.py``
 

@@ -1,4 +1,4 @@
-"""A server's one-way messages to other servers and gateways, and its watch on their health.
+"""Sends a server's one-way messages to other servers and gateways, and detects their failure.
 
 A message goes through a channel (``channels.py``) where there is one, and else by a Ray call.
 Nothing here waits. A message that cannot be sent is dropped: Raft repeats it, and a gateway whose

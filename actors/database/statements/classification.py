@@ -1,7 +1,7 @@
-"""Whether a client's text is a command or an ordinary query.
+"""Classifies a statement's text as a command or an ordinary query.
 
-A query that was seen before costs one lookup. Of any other text only the first words are read,
-unless they begin a command. Only queries are remembered, since commands may hold passwords.
+Queries are cached, so a repeated one costs one lookup. Other text is parsed in full only if its
+first words begin a command. Commands are never cached, since they may contain passwords.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ def classify(text: str) -> Command | None:
 
 
 def use_clauses(text: str) -> UseClauses | None:
-    """Return a statement's USE clauses, in one lookup if ``classify`` has remembered the query."""
+    """Return a statement's USE clauses, from the cache of ``classify`` if possible."""
     try:
         return _queries[text]
     except KeyError:
@@ -121,7 +121,7 @@ def use_clauses(text: str) -> UseClauses | None:
 
 
 def rules_of(command: Command) -> tuple[StatementRule, ...]:
-    """The rule of a command, or those of its procedure calls; none for invalid text or a query."""
+    """The rules for a command or for its procedure calls; empty for invalid text or a query."""
     action = command.action
     if isinstance(action, ProcedureCalls):
         return tuple(PROCEDURE_RULES[call.name.lower()] for call in action.calls)
@@ -163,7 +163,7 @@ def database_of_triggers(text: str, parameters: Callable[[], Mapping[str, Any]])
 
 
 def transaction_use(text: str) -> TransactionUse:
-    """Classify how a statement uses transactions. An invalid one fails whatever the result."""
+    """Classify how a statement uses transactions. For invalid text, the result is arbitrary."""
     if (command := classify(text)) is not None:
         is_query = isinstance(command.action, (QueryWithTables, TransactionControl))
         return TransactionUse.SHARED if is_query else TransactionUse.OWN
@@ -205,7 +205,7 @@ def _classify(text: str) -> Command | None:
 
 
 def _procedure_calls(query: Query) -> tuple[CallProcedure, ...]:
-    """The calls of a query that a gateway can run by itself; none for any other query."""
+    """Return a query's procedure calls if the gateway can run the whole query, and else ()."""
     clauses = [clause for part in query.parts for clause in part.clauses]
     calls = tuple(clause for clause in clauses if isinstance(clause, CallProcedure))
     fits = all(isinstance(each, CallProcedure | With | Unwind | Return) for each in clauses)

@@ -1,4 +1,4 @@
-"""The totals of each statement text in each database, as SHOW QUERY STATISTICS shows them.
+"""Execution statistics per query text and database, for SHOW QUERY STATISTICS.
 
 A server counts the statements that it runs (``execution/query_log.py``). A gateway asks all servers
 for their totals, and adds up those of equal texts and databases.

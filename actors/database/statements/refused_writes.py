@@ -1,7 +1,7 @@
-"""Which writes a leader refuses for lack of room, and how operators are told.
+"""The kinds of writes that a leader refuses when disk or memory is short, and their messages.
 
-The leader reports the kind as the item ``refused_writes`` of SHOW STORAGE INFO. ``status``, the
-health paths and the page all show the same sentence for it.
+The leader reports the kind as the item ``refused_writes`` of SHOW STORAGE INFO. ``rayft status``,
+the health endpoints and the web page all show the same sentence for it.
 """
 
 from __future__ import annotations

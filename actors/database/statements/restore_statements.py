@@ -1,32 +1,44 @@
 """``BACKUP ...`` and ``RESTORE DATABASE ...``: their parameters and results.
 
-::
+BACKUP DATABASE
+    Returns the bytes of a backup file, as rows with the one column ``part``. The file holds the
+    session's database, or all databases if the session names ``system`` or none. $known lists
+    blocks to leave out, and $contents requests a manifest (``storage/backup_manifest.py``).
 
-    BACKUP DATABASE            rows of one column, ``part``: the bytes of a backup file, with the
-                               session's database, or with all if that is ``system`` or unnamed.
-                               $known, if given, has the names of blocks to leave out, and
-                               $contents asks for a manifest (``storage/backup_manifest.py``)
-    BACKUP LOG                 $after, $archived, $archived_ms: one row: the cluster's id, the log
-                               index at which a new archive begins, and as ``log_file.py`` has them
-                               some committed entries behind $after (-1: none), or null if they are
-                               gone. The last one that is archived for good has the index $archived
-                               (0: none) and the time $archived_ms. Changes of users are blank
-                               unless $users is true. An archive that stops sends $archived with an
-                               $after of -1
-    RESTORE DATABASE BEGIN     $size, $replace: one row, ``restore``: the name of this restore.
-                               With $blocks, a graph's UUID, a second column says that the parts
-                               are to be that graph's blocks. Older servers ignore $blocks.
-                               $branches, as JSON: those whose blocks come, too. A third column then
-                               has the log's format. With $follows the restore fails unless the
-                               database is still a standby at its end
-    RESTORE DATABASE PART      $restore, $offset, $data: the next bytes of the file or the blocks.
-                               One row: "done", or why these blocks must be sent again later
-    RESTORE DATABASE END       $restore: the file becomes the graph of the session's database.
-                               $tops, as JSON: the top blocks of each base and its branch
-    RESTORE DATABASE CANCEL    $restore
-    RESTORE DATABASE ACCESS    $access, and one row, both JSON (``auth/restored_access.py``)
-    RESTORE DATABASE DENIALS   one row: the $access that gives a standby this cluster's denials
-    RESTORE DATABASE STATUS    stores a standby's $report, or else returns the stored ones, as JSON
+BACKUP LOG ($after, $archived, $archived_ms)
+    Returns one row: the cluster's id, the log index at which a new archive begins, and a batch of
+    committed entries after index $after, in the format of ``log_file.py``. The batch is null if
+    the log no longer has those entries; $after = -1 requests none. $archived (0 for none) and
+    $archived_ms are the index and time of the last entry that is durably archived. Changes of users
+    are blanked unless $users is true. An archiver that stops sends $archived with $after = -1.
+
+RESTORE DATABASE BEGIN ($size, $replace)
+    Returns one row, whose column ``restore`` identifies this restore. $blocks, a graph's UUID,
+    offers to send that graph's blocks instead of a file. The server accepts by adding a second
+    column; older servers ignore $blocks. $branches (JSON) lists the branches whose blocks are sent
+    too, and a third column then has the log's format. With $follows, the restore fails unless the
+    database is still a standby when the restore ends.
+
+RESTORE DATABASE PART ($restore, $offset, $data)
+    Sends the next bytes of the file or the blocks. Returns one row: "done", or the reason why these
+    blocks must be sent again later.
+
+RESTORE DATABASE END ($restore)
+    Installs the received data as the graph of the session's database. $tops (JSON) lists the top
+    blocks of each branch and of its base.
+
+RESTORE DATABASE CANCEL ($restore)
+    Abandons the restore.
+
+RESTORE DATABASE ACCESS ($access)
+    Restores denials, roles and users (``auth/restored_access.py``). $access and the one result row
+    are JSON.
+
+RESTORE DATABASE DENIALS
+    Returns one row: the $access that gives a standby this cluster's denials.
+
+RESTORE DATABASE STATUS
+    Stores a standby's $report. Without $report, it returns the stored reports as JSON.
 
 These are sent as autocommit statements. ``rayft backup`` and ``restore``, and ``backup`` and
 ``restore`` of the Python handle, run the whole sequence.
@@ -112,7 +124,7 @@ _T = TypeVar("_T")
 
 
 def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
-    """A step of a restore with the values of its parameters. Raises ``GraphError``."""
+    """Parse a RESTORE DATABASE statement, and validate its parameters. Raises ``GraphError``."""
     command = parse(text)
     if not isinstance(command, Command) or not isinstance(
         command.action, RestoreDatabase | RestorePart

@@ -1,14 +1,13 @@
 """A client's transaction as its gateway sees it, whatever the protocol. It does no I/O.
 
-Every statement of the graph runs in a ``GatewayTransaction``. The server hears of the transaction
-with its first statement. An autocommit transaction has only that statement, and the same request
-commits it.
+Every graph query runs in a ``GatewayTransaction``. The server begins the transaction only with its
+first statement. An autocommit transaction has only that statement, and the same request commits it.
 
-A transaction begins in a reader if one takes it, and moves to a server with the first statement
-that the reader declines (``readers/DESIGN.md``).
+A transaction begins in a reader process if one accepts it, and moves to a server with the first
+statement that the reader declines (``readers/DESIGN.md``).
 
-The gateway keeps no rows. A ``StatementResult`` only says where the next ones are, so a slow client
-holds memory nowhere but in the server's cursor.
+The gateway buffers no rows. A ``StatementResult`` only refers to a cursor, so a slow client uses
+memory only in the server.
 """
 
 from __future__ import annotations
@@ -62,7 +61,7 @@ _NOT_COMMITTED = (Status.ABSENT, Status.NOT_LEADER)
 
 
 class StatementResult(Struct):
-    """The newest reply about a statement's result, and the cursor that has its other rows."""
+    """A statement's open result: the latest reply, and the cursor for the remaining rows."""
 
     reply: Reply
     cursor: int = 0
@@ -107,8 +106,8 @@ class GatewayTransaction:
     ) -> None:
         delivery.check_open()
         self.begin = begin
-        self.database = ""  # the real name of its database, once a server has begun it
-        self.server = 0  # the id of the server that has begun the transaction, or its reader; or 0
+        self.database = ""  # the database's real name, once a server has begun the transaction
+        self.server = 0  # the id of the server or reader that runs the transaction; 0 if none
         self.group = 0  # that server's group; ``_delivery`` sends to this group
         # The full bookmark, including its group. Requests carry only the log index.
         self._bookmark = begin.bookmark
@@ -203,7 +202,10 @@ class GatewayTransaction:
             redirects += 1
 
     def _turn_to(self, delivery: Delivery, request: StateRequest) -> None:
-        """Choose the transaction's group, and translate its bookmark for that group."""
+        """Direct the transaction to ``delivery``'s group, and set the request's bookmark.
+
+        A bookmark from another group does not apply, so a linearizable read is requested instead.
+        """
         self._delivery, self.group = delivery, delivery.group
         group, request.bookmark = place_of(self._bookmark)
         if self._bookmark and group != self.group:
@@ -254,7 +256,7 @@ class GatewayTransaction:
         return StatementResult(self._checked(reply), request.id, self.server)
 
     def read_part(self, server: int, request: ReadPart) -> Steps[StatementResult]:
-        """Read a part of a query's rows in another transaction's snapshot, which ``server`` has.
+        """Read one partition of a query's result, in another transaction's snapshot on ``server``.
 
         A reader of this machine runs the query if the reader has the same state of the database.
         """
@@ -287,7 +289,7 @@ class GatewayTransaction:
             raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST) from None
 
     def fetch(self, result: StatementResult, rows: int | None) -> Steps[Reply]:
-        """Fetch up to ``rows`` more rows of a result: all for -1. None discards the rest."""
+        """Fetch up to ``rows`` more rows of a result. -1 fetches all; None discards the rest."""
         cursor = result.cursor
         request = Discard(cursor=cursor) if rows is None else Pull(cursor=cursor, rows=rows)
         try:
@@ -300,7 +302,7 @@ class GatewayTransaction:
         return result.reply
 
     def commit(self) -> Steps[int]:
-        """Commit an explicit transaction, and return the number of its bookmark.
+        """Commit an explicit transaction, and return its bookmark as an integer.
 
         A transaction that has only read is committed in the gateway, unless its server may have
         ended it.
@@ -326,7 +328,7 @@ class GatewayTransaction:
         return base + self._checked(reply).index
 
     def rollback(self) -> Steps[None]:
-        """Roll an explicit transaction back. If its server is lost, nothing of it is left."""
+        """Roll back an explicit transaction. A lost or unresponsive server is ignored."""
         self.forget()
         if self.server:
             request = Rollback(transaction=self.begin.id)
