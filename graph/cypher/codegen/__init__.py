@@ -1,4 +1,4 @@
-"""Small statements that run often, as generated Python functions. See ``DESIGN.md`` here."""
+"""Compiles small, frequently run statements to Python functions. See ``DESIGN.md`` here."""
 
 from rayft.graph.cypher.codegen.pieces import run_piece
 from rayft.graph.cypher.codegen.policy import ADAPTIVE, ALWAYS, NEVER, Generated, Policy

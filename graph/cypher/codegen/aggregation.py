@@ -96,7 +96,7 @@ def _empty(item: p.AggregateItem) -> str:
 
 
 def _add(g: Generator, plan: p.Aggregation, row: Row, states: list[str]) -> list[Kind]:
-    """Write the code that adds a row to its group; returns the kind of each list's values."""
+    """Generate code that adds a row to its group. Return the kind of each aggregate's argument."""
     kinds: list[Kind] = []
     for item, state in zip(plan.aggregates, states, strict=True):
         values = [evaluate(g, argument, row) for argument in item.arguments]

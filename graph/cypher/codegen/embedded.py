@@ -26,7 +26,7 @@ from rayft.graph.values.vector import CHUNK_ROWS, Kind
 
 __all__ = ["embedded"]
 
-# To start an operator takes as long as this many steps.
+# The cost of starting an operator, in steps (loop iterations of generated code).
 _OPERATOR_STEPS = 20
 # Name prefixes of the procedures that generated code may call. Applications use them in small
 # statements. A run that falls back to the operators calls a procedure twice, so none of them may

@@ -1,4 +1,4 @@
-"""Code for expressions: one assignment for each operation, and ``if`` for what is conditional.
+"""Generates code for expressions: an assignment per operation, and ``if`` for conditionals.
 
 The generated code calls the same scalar functions as the vectorized operators, so both have the
 same semantics. If a value is invalid, the run falls back to the operators, which report the error.
@@ -51,12 +51,12 @@ _GROWING = frozenset((str, list))
 # A longer string or list parameter makes the run fall back to the operators, because even one
 # function call on it would take too long for a small statement.
 _PARAMETER_LENGTH_MAX = 65_536
-# An expression that is evaluated in its vectorized form takes as long as this many steps.
+# The cost of evaluating an expression in its vectorized form, in steps (loop iterations).
 _VECTORIZED_STEPS = 30
 
 
 def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
-    """Write the code that computes an expression for the row at hand."""
+    """Generate code that evaluates an expression for the current row, and return its ``Value``."""
     method = _METHODS.get(type(expression), _vectorized)
     if g.repeats and not isinstance(expression, _LEAVES) and _is_constant(expression):
         for part in walk(expression):
@@ -67,12 +67,12 @@ def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
 
 
 def evaluate_boxed(g: Generator, expression: syntax.Expression, row: Row) -> str:
-    """Write the code for an expression, and return the code of its value as an OBJECT."""
+    """Like ``evaluate``, but return code in which entities are references and not bare ids."""
     return g.boxed(evaluate(g, expression, row))
 
 
 def condition(g: Generator, predicate: syntax.Expression, row: Row) -> str:
-    """Write the code for a predicate, and return a Python condition for keeping the row."""
+    """Generate code for a predicate, and return a Python condition for keeping the row."""
     value = evaluate(g, predicate, row)
     return value.code if value.kind is Kind.BOOL else g.call(_holds, g.boxed(value))
 
@@ -103,7 +103,7 @@ def _refuse_entities(parameter: Any) -> None:
 
 
 def _once(g: Generator, compute: Callable[[], Value]) -> Value:
-    """Write code that computes a constant value once, at the first row that needs it."""
+    """Generate code that computes a constant at its first use, and then reuses the value."""
     with g.once() as name:
         value = compute()
         g.line(f"{name} = {value.code}")
@@ -263,7 +263,7 @@ def _projection(g: Generator, expression: syntax.MapProjection, row: Row) -> Val
 
 @contextmanager
 def _elements(g: Generator, source: Value, variable: str, row: Row) -> Iterator[Row]:
-    """Write a loop over the elements of a value that is not null."""
+    """Generate a loop over the elements of a value that is not null."""
     items, element = g.assign(g.call(as_list, g.boxed(source))), g.local()
     with g.loop(element, items, sized=items):
         yield {**row, variable: Value(element)}
@@ -305,7 +305,7 @@ def _reduce(g: Generator, expression: syntax.Reduce, row: Row) -> Value:
 
 
 def _truth(g: Generator, expression: syntax.Expression, row: Row) -> Value:
-    """Write the code for an expression that must be a boolean or null."""
+    """Generate code for an expression that must be a boolean or null."""
     value = evaluate(g, expression, row)
     if value.kind is Kind.BOOL:
         return value
@@ -319,7 +319,7 @@ def _boolean(value: Any) -> Any:
 
 
 def _junction(g: Generator, operands: Iterator[Callable[[], Value]], conjunction: bool) -> Value:
-    """Write the code for AND or OR, which skips operands once the result is decided."""
+    """Generate code for AND or OR, which skips operands once the result is decided."""
     result = g.assign(next(operands)().code)
     for operand in operands:
         with g.block(f"if {result} is not {not conjunction}"):
@@ -439,7 +439,7 @@ def _chain(g: Generator, expression: syntax.Comparison, row: Row) -> Value:
 
 
 def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
-    """Write the code for ``=``, ``<>`` or ``IN``. Element ids are compared as numbers."""
+    """Generate code for ``=``, ``<>`` or ``IN``. Element ids are compared as numbers."""
     sides = (expression.left, expression.right)
     first, second = (_entity_of_element_id(side, row) for side in sides)
     if first is not None and second is None:

@@ -2,9 +2,9 @@
 
 Each kind of plan node has a *producer*: a context manager that opens the loops and conditions of
 its node, yields the variables of the current row, and closes the loops again. The consumer of the
-rows writes its own code in between (Neumann 2011, "Efficiently compiling efficient query plans for
-modern hardware"). A producer yields exactly once, so no code is written twice: a node whose rows
-come from several places collects them in a ``Buffer`` first.
+rows generates its own code in between (Neumann 2011, "Efficiently compiling efficient query plans
+for modern hardware"). A producer yields exactly once, so no code is generated twice: a node whose
+rows come from several places collects them in a ``Buffer`` first.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ Row = dict[str, Value]
 class Enclosing:
     """The context in which a plan node's code is generated: outer row and stop conditions.
 
-    ``argument`` is the outer row. ``stops`` are conditions under which nobody wants further rows:
+    ``argument`` is the outer row. ``stops`` are conditions under which no more rows are needed.
     Python cannot leave several loops at once, so each loop tests them at the end of its body.
     """
 
@@ -86,11 +86,11 @@ class Generator(SourceCode):
         self._steps = self.initial(str(FIRST_STEPS))
 
     def rows(self, plan: Plan, enclosing: Enclosing) -> AbstractContextManager[Row]:
-        """Open a plan's loops, so that code written inside runs once for each of its rows."""
+        """Open a plan's loops. Code generated inside the block runs once for each of its rows."""
         return self._producer_of(plan)(self, plan, enclosing)
 
     def collected(self, plan: Plan, enclosing: Enclosing) -> Buffer:
-        """Write the code that collects all rows of a plan."""
+        """Generate code that collects all rows of a plan."""
         buffer = Buffer(self, enclosing)
         with self.rows(plan, enclosing.to_the_end) as row:
             buffer.append(row)
@@ -102,7 +102,7 @@ class Generator(SourceCode):
     def loop(
         self, targets: str, items: str, stops: tuple[str, ...] = (), sized: str | None = None
     ) -> Iterator[None]:
-        """Write a loop that charges one step for each iteration.
+        """Generate a loop that charges one step of the work budget for each iteration.
 
         ``sized`` is the code of a collection with the same length as ``items``.
         """
@@ -114,19 +114,19 @@ class Generator(SourceCode):
 
     @contextmanager
     def plain_loop(self, targets: str, items: str, stops: tuple[str, ...] = ()) -> Iterator[None]:
-        """Write a loop that charges no steps, over items that were charged already."""
+        """Generate a loop that charges no steps, for items whose work was already charged."""
         with self.block(f"for {targets} in {items}"):
             yield
             if stops:
                 self.line(f"if {' or '.join(stops)}: break")
 
     def charge(self, steps: int | str) -> None:
-        """Write code that charges ``steps`` to the run's budget of work."""
+        """Generate code that charges ``steps`` to the run's budget of work."""
         left = self._steps
         self.line(f"if ({left} := {left} - ({steps})) < 0: {left} = run.refill({left})")
 
     def settle_steps(self) -> None:
-        """Write code that subtracts the granted but unused steps from the run's work count."""
+        """Generate code that subtracts the granted but unused steps from the run's work count."""
         self.line(f"run.steps -= {self._steps}")
 
     def fall_back_if(self, condition: str) -> None:
@@ -148,7 +148,10 @@ class Generator(SourceCode):
     # values
 
     def accessor(self, method: str, *arguments: Any) -> str:
-        """The variable that holds an accessor of ``SingleReads``, fetched once for each run."""
+        """Return a variable for ``graph.method(*arguments)``, which is called once per run.
+
+        The method belongs to ``SingleReads``, and returns an accessor such as a property reader.
+        """
         return self.hoisted(f"graph.{method}({', '.join(map(self.constant, arguments))})")
 
     def unless_null(self, code: str, *values: Value) -> str:
@@ -157,13 +160,13 @@ class Generator(SourceCode):
         return f"(None if {' or '.join(nulls)} else {code})" if nulls else code
 
     def boxed(self, value: Value) -> str:
-        """The code of a value with a bare id wrapped in a node or relationship reference."""
+        """Return the code for a value, wrapping a bare id in a node or relationship reference."""
         if value.kind not in ENTITIES:
             return value.code
         return self.unless_null(f"{REFERENCES[value.kind]}({value.code})", value)
 
     def entity(self, value: Value, kind: Kind) -> Value:
-        """Write code that converts a node or relationship, or null, to its bare id."""
+        """Generate code that converts a node or relationship, or null, to its bare id."""
         if value.kind is kind:
             return value
         code = self.call(_bare_id, self.boxed(value), REFERENCES[kind])
@@ -190,7 +193,7 @@ class Buffer:
         self._held: list[str] = []
 
     def append(self, row: Row) -> None:
-        """Write code that appends the row. Call this only once for each buffer."""
+        """Generate code that appends the row. Call this only once for each buffer."""
         self._row = row
         codes = dict.fromkeys(value.code for value in row.values())
         self._held = [code for code in codes if code not in self._outer]
@@ -203,7 +206,7 @@ class Buffer:
 
     @contextmanager
     def rows(self, stops: tuple[str, ...] = (), items: str | None = None) -> Iterator[Row]:
-        """Write a loop over the buffer's rows. ``items`` is the code of a subset to use instead."""
+        """Generate a loop over the buffered rows, or over the subset that ``items`` computes."""
         generator = self._generator
         names: Mapping[str, str] = {code: generator.local() for code in self._held}
         with generator.loop(tuple_of(names.values()), items or self.name, stops):

@@ -29,7 +29,7 @@ from rayft.graph.values.semantics import order_key
 __all__ = ["PRODUCERS"]
 
 _FLOATS = {float}
-# Within one of these types, Python's order is Cypher's.
+# If all values of a column have one of these types, Python sorts them as Cypher does.
 _ORDERED_ALIKE = ({int}, {str})
 
 
@@ -126,7 +126,7 @@ def _member_of_deferred(item: Expression, deferred: dict[str, _Deferred]) -> _De
 
 
 def _compute(g: Generator, names: Iterable[str], row: Row, deferred: dict[str, _Deferred]) -> None:
-    """Write the code for the deferred columns among ``names``, and move them into the row."""
+    """Generate code for the deferred columns among ``names``, and move them into the row."""
     for name in names:
         if name in deferred:
             item = deferred.pop(name)

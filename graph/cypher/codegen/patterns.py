@@ -1,4 +1,4 @@
-"""Producers that follow relationships: single ones, chains, and variable lengths.
+"""Generates the code for expansions: single hops, chains, and variable-length paths.
 
 For one input row, rows come in the same order as from the vectorized operators: relationships in
 storage order, and variable-length paths in order of length.
@@ -28,7 +28,7 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]
 
-# To fetch the relationships of a node takes as long as this many steps.
+# The cost of fetching a node's relationships, in steps (loop iterations of generated code).
 _EXPAND_STEPS = 2
 
 
@@ -54,7 +54,7 @@ def _bound(row: Row, *columns: tuple[str | None, Value]) -> Row:
 def _step(
     g: Generator, plan: Any, node: str, stops: tuple[str, ...] = (), *, only_ends: bool = False
 ) -> Iterator[tuple[str, str]]:
-    """Write a loop over a node's relationships, and yield the variables (relationship, neighbour).
+    """Generate a loop over a node's relationships. Yield its (relationship, neighbour) variables.
 
     With ``only_ends``, the generated code does not assign the relationship variable.
     """
@@ -70,7 +70,7 @@ def _step(
 
 
 def _unused(g: Generator, relationship: str, names: Sequence[str], row: Row) -> list[str]:
-    """The code of conditions that a relationship is in none of the columns ``names``."""
+    """Return Python conditions that ``relationship`` is in none of the columns ``names``."""
     return [
         f"{relationship} != {row[name].code}"
         if row[name].kind is Kind.RELATIONSHIP
@@ -237,7 +237,7 @@ def _of_variable_length(
 def _allowed_steps(
     g: Generator, plan: p.VariableExpand, row: Row, node: str
 ) -> Iterator[tuple[str, str]]:
-    """Write a loop over the relationships by which a variable-length path may go on."""
+    """Generate a loop over the relationships that may extend a path ending at ``node``."""
     with (
         _step(g, plan, node) as (relationship, neighbour),
         g.where(*_unused(g, relationship, plan.distinct_from, row)),
@@ -256,7 +256,7 @@ def _allowed_steps(
 def _may_go_on(
     g: Generator, plan: p.VariableExpand, hops: str, stops: tuple[str, ...]
 ) -> list[str]:
-    """The code of the conditions under which a path of ``hops`` relationships is extended."""
+    """Return the Python conditions under which a path of length ``hops`` is extended further."""
     conditions = [f"not ({stop})" for stop in stops]
     if plan.maximum is not None:
         conditions.append(f"{hops} < {g.constant(plan.maximum)}")
@@ -271,7 +271,7 @@ def _may_go_on(
 def _trails(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
-    """Write a breadth-first enumeration of all trails from a node."""
+    """Generate code that enumerates all trails from a node, breadth-first."""
     queue, node, trail = g.assign(f"[({source}, ())]"), g.local(), g.local()
     with g.loop(f"{node}, {trail}", queue, stops):
         with g.where(f"len({trail}) >= {g.constant(plan.minimum)}"):
@@ -298,7 +298,7 @@ def _references(relationships: Sequence[int]) -> list[RelationshipRef]:
 def _reached(
     g: Generator, plan: p.VariableExpand, row: Row, source: str, stops: tuple[str, ...]
 ) -> Iterator[tuple[str, Row]]:
-    """Write a breadth-first search that gives each reachable node once, by level and id."""
+    """Generate a breadth-first search that yields each node once, ordered by distance and id."""
     level, hops, node = g.assign(f"[{source}]"), g.assign("0"), g.local()
     seen = g.assign(f"{{{source}}}" if plan.minimum == 0 else "set()")
     with g.block(f"while {level}"):

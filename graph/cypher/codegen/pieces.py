@@ -47,7 +47,10 @@ class _PieceProgram(NamedTuple):
 
 
 def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | None:
-    """Run the write for ``rows``, and return the output rows. None means that nothing was done."""
+    """Run a write clause as generated code for ``rows``, and return its output rows.
+
+    Returns None, without having written anything, if the operators must run the clause instead.
+    """
     writer, context = writer_of(execution), execution.context
     if writer.counters.nodes_deleted or writer.counters.relationships_deleted:
         return None  # rows may hold deleted entities, which only operators notice

@@ -1,4 +1,4 @@
-"""When a plan gets a generated function, and when that function is used.
+"""Decides when to generate a function for a plan, and when to use that function.
 
 A function is generated once the plan has run often enough to pay for that, and only if the planner
 expects few rows. Estimates can be wrong, and parameters differ, so each run may take a limited
@@ -66,8 +66,8 @@ _RECOVERY = 1 / 64
 class Policy:
     """How an engine chooses between generated functions and operators."""
 
-    # Runs of a plan before its function is generated; None: never. Generating takes as long as
-    # some ten runs of the operators.
+    # How often a plan runs on the operators before its function is generated, or None for never.
+    # Generating takes as long as about ten such runs.
     runs_before: int | None
     # The step limit of a run, as a multiple of the break-even point: the number of steps from which
     # the vectorized operators are faster.
@@ -83,7 +83,7 @@ NEVER = Policy(runs_before=None, overrun=0, adaptive=False)
 
 
 class Generated:
-    """The generated function of one plan, and how its runs have gone.
+    """Holds the generated function of one plan, and tracks whether using it has paid off.
 
     Threads share it without a lock: a lost update of a counter only shifts the choice a little.
     """
@@ -165,7 +165,7 @@ class Generated:
 
 
 def break_even_steps(plan: p.Plan) -> int:
-    """The steps that take as long as the fixed cost of one run of a plan's operators."""
+    """Return the fixed cost of running a plan's operators, in steps of generated code."""
     return min(_STATEMENT_STEPS + sum(map(_fixed_steps, walk(plan))), _BREAK_EVEN_MAX)
 
 

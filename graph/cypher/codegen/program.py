@@ -102,11 +102,12 @@ _KNOWN_FIELDS: dict[type, str] = {
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """A generated function, from a ``FunctionRun``, a graph and parameters to columns."""
+    """A generated function, which maps (``FunctionRun``, graph, parameters) to result columns."""
 
     function: Callable[..., list[list[Any]]]
     text: str
-    # Whether it calls a procedure that may wait, so that counting steps does not bound its time.
+    # Whether the function calls a procedure that may take long, so that the step limit does not
+    # bound its running time.
     may_wait: bool
     # Whether operators run a part of the plan (``embedded.py``).
     has_operators: bool
@@ -131,7 +132,10 @@ def generate(
 
 
 def new_generator(plan: p.Plan, procedures: Procedures, functions: Functions) -> Generator:
-    """A generator for a plan. Raises ``NotGeneratedError`` if the plan must not run twice."""
+    """Create a plan's ``Generator``.
+
+    Raises ``NotGeneratedError`` if the plan calls a function that must not run twice.
+    """
     for name in _called(plan):
         # A run that falls back would call these twice, and they may do anything.
         if name in functions or name.startswith("apoc.cypher."):

@@ -1,4 +1,4 @@
-"""Producers of rows from rows: filters, projections, UNWIND, DISTINCT, SKIP and LIMIT."""
+"""Generates the code for filters, projections, UNWIND, DISTINCT, SKIP and LIMIT."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def _lazy_range(first: Any, last: Any, step: Any = 1) -> range:
 
 
 def grouping_key(g: Generator, values: list[Value]) -> str:
-    """The name of a hashable key that is equal for rows whose ``values`` are equivalent."""
+    """Generate code that computes a hashable grouping key for ``values``. Return its variable."""
     keys = [
         value.code
         if value.kind in (*ENTITIES, Kind.BOOL)
@@ -101,7 +101,7 @@ def _distinct(g: Generator, plan: p.Distinct, enclosing: Enclosing) -> Iterator[
 
 
 def row_count(g: Generator, expression: Expression) -> str:
-    """Write the code for the value of a SKIP or LIMIT, and return its variable."""
+    """Generate code for the value of a SKIP or LIMIT, and return its variable."""
     return g.assign(g.call(_count, evaluate_boxed(g, expression, {})))
 
 

@@ -1,10 +1,10 @@
 """One run of a generated function: its limit on work, and the conversion of its results.
 
-Work is counted in *steps*. One step is one turn of a loop, and other work is charged in proportion.
-The function counts down a local variable, and asks ``refill`` for more when that is used up. This
-is where the deadline is checked, and where a run that has turned out large is given up.
+Work is counted in *steps*. One step is one loop iteration, and other work is charged in proportion.
+The function counts down a local variable, and calls ``refill`` when that is used up. ``refill``
+checks the deadline, and aborts a run that has turned out to be too large.
 
-A run changes nothing that others see, so it can be given up at any moment by raising
+A run changes nothing that others see, so it can be aborted at any moment by raising
 ``FallbackError``. The operators then run the statement from its beginning.
 """
 
@@ -43,7 +43,7 @@ _SECONDS_MAX = 0.05
 _ENTITY_STEPS = 2
 # The number of map members whose types can be checked in the time of one step.
 _MEMBERS_PER_STEP = 16
-# Values of these types leave the engine as they are.
+# Values of these types are returned to the client without conversion.
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes))
 _NODES = frozenset((NodeRef,))
 _MAPS = frozenset((dict,))
@@ -51,7 +51,7 @@ _id_of = attrgetter("id")
 
 
 class FallbackError(Exception):
-    """Generated code gives up its run, which is too large or has met an invalid value.
+    """Aborts a run of generated code that is too large or has met an invalid value.
 
     The vectorized operators then run the statement from its beginning.
     """
@@ -87,7 +87,7 @@ class FunctionRun(Struct, eq=False):
     graph: GraphReads  # a root or an ``Overlay``
     _limits: QueryLimits
     _steps_max: int
-    # Is called at most once, when a function or an operator needs a context.
+    # Creates the context lazily, when a function or an operator first needs one.
     _new_context: Callable[[], Context]
     steps: int = FIRST_STEPS  # used or granted so far
     _granted: int = FIRST_STEPS
@@ -110,7 +110,7 @@ class FunctionRun(Struct, eq=False):
         return self._work
 
     def end(self) -> None:
-        """Drop the context, which refers to this run. The cycle would keep ``graph`` in memory."""
+        """Drop the context, to break a reference cycle that would keep ``graph`` in memory."""
         self._context = None
 
     # limits
@@ -182,7 +182,7 @@ class FunctionRun(Struct, eq=False):
     # the result
 
     def exported(self, values: list[Any]) -> list[Any]:
-        """Convert a column of the result for the client, with references as whole entities."""
+        """Convert a result column for the client, replacing references by full entities."""
         types = {*map(type, values)}
         if types <= _SCALARS:
             return values

@@ -20,7 +20,7 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]
 
-# A lookup in an index takes as long as this many steps.
+# The cost of an index lookup, in steps (loop iterations of generated code).
 _SEEK_STEPS = 3
 
 
@@ -28,7 +28,7 @@ _SEEK_STEPS = 3
 def _each(
     g: Generator, plan: Any, row: Row, ids: str, enclosing: Enclosing, *, sized: bool
 ) -> Iterator[Row]:
-    """Write a loop over ``ids``, and yield the row with each as the plan's variable."""
+    """Generate a loop over ``ids``, and yield the row with ``plan.variable`` bound to the id."""
     kind = Kind.NODE if getattr(plan, "entity", NODE) == NODE else Kind.RELATIONSHIP
     found = Value(g.local(), kind, nullable=False)
     items = ids if ids.isidentifier() else g.assign(ids)

@@ -42,9 +42,10 @@ def shortest_path(
     target: int,
     maximum: int | None,
 ) -> PathRef | None:
-    """Find a shortest path, or None. ``expanders`` go forwards and backwards.
+    """Return a shortest path between two nodes, or None if there is none.
 
-    The path from a node to itself is empty.
+    ``expanders`` read a node's relationships in the forward and in the backward direction. The path
+    from a node to itself is empty.
     """
     if source == target:
         return PathRef((source,), ()) if run.graph.has_node(source) else None

@@ -1,9 +1,9 @@
 """The text of one generated function, and the constants that it refers to.
 
-No text of a user is ever part of the source. Names of variables are made here, and everything else
-that a statement brings (labels, keys, strings, numbers) is a *constant*: an entry of the function's
-globals under a name that is made here too. ``line`` refuses quotation marks, so a mistake in the
-generator cannot open a string literal.
+User input never becomes part of the source text. All variable names are generated. Every label,
+key, string or number from the statement is a *constant*: an entry in the function's globals, under
+a generated name. ``line`` refuses quotation marks, so a mistake in the generator cannot open a
+string literal.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ __all__ = ["NotGeneratedError", "SourceCode", "tuple_of"]
 # CPython refuses more than 20 nested loops and 100 levels of indentation.
 _LOOPS_MAX = 18
 _INDENTS_MAX = 90
-# Compiling holds the interpreter lock, for some tens of milliseconds at this size.
+# The maximum length of a generated function. Compiling it holds the GIL, for some tens of
+# milliseconds at this size.
 _LINES_MAX = 3_000
 _SAFE_LINE = re.compile(r"[\w ()\[\]{}.,:=<>!+*-]*", re.ASCII)
 _NOT_COMPUTED = object()
@@ -38,7 +39,7 @@ class NotGeneratedError(Exception):
 
 
 def tuple_of(codes: Iterable[str]) -> str:
-    """The code of a tuple, or of the targets that one is unpacked into."""
+    """Return the code ``(a, b, )``, which serves as a tuple or as an unpacking target."""
     return f"({''.join([f'{code}, ' for code in codes])})"
 
 
@@ -74,7 +75,7 @@ class SourceCode:
         self._body.append(self._indented(code, self._indents))
 
     def assign(self, code: str) -> str:
-        """Write ``name = code`` for a new local variable, and return its name."""
+        """Generate ``name = code`` for a new local variable, and return its name."""
         name = self.local()
         self.line(f"{name} = {code}")
         return name
@@ -90,14 +91,14 @@ class SourceCode:
         return name
 
     def hoisted(self, code: str) -> str:
-        """A variable that is set once when the function begins. Equal code shares one."""
+        """Like ``initial``, but reuse the variable if the same code was hoisted before."""
         if code not in self._hoisted:
             self._hoisted[code] = self.initial(code)
         return self._hoisted[code]
 
     @contextmanager
     def block(self, header: str) -> Iterator[None]:
-        """Write ``header:``, and indent the lines that are written inside."""
+        """Generate ``header:``, and indent the lines that are generated inside the block."""
         loop = header.startswith(("for ", "while "))
         self.line(f"{header}:")
         self._indents += 1

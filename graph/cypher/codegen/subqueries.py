@@ -1,6 +1,6 @@
-"""Producers with an inner plan or a second input: OPTIONAL MATCH, subqueries, UNION.
+"""Generates the code for OPTIONAL MATCH, subqueries, joins and UNION.
 
-An inner plan becomes code inside the loops of the outer one, where the outer row is at hand.
+An inner plan's code is nested in the loops of the outer plan, so it can read the outer row.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ __all__ = ["PRODUCERS"]
 def _or_nulls(
     g: Generator, inner: p.Plan, argument: Row, names: Iterable[str], stops: tuple[str, ...]
 ) -> Iterator[Row]:
-    """Generate an optional inner plan: its rows' columns ``names``, or one row of nulls."""
+    """Generate a loop over the columns ``names`` of ``inner``, or one row of nulls if empty."""
     held = g.assign("[]")
     with g.rows(inner, Enclosing(argument)) as row:
         added = {name: row[name] for name in names}
@@ -151,7 +151,10 @@ def _applied(g: Generator, plan: p.Apply, row: Row, stops: tuple[str, ...]) -> I
 
 @contextmanager
 def _cartesian(g: Generator, plan: p.Cartesian, enclosing: Enclosing) -> Iterator[Row]:
-    """Generate a Cartesian product. Its right side runs at the first row, after all writes."""
+    """Generate a Cartesian product.
+
+    The right side is computed when the first left row arrives, so it sees all earlier writes.
+    """
     known = g.assign("False")
     with g.rows(plan.input, enclosing) as row:
         with g.where(f"not {known}"):

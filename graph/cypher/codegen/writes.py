@@ -1,4 +1,4 @@
-"""Producers of CREATE, MERGE, SET, REMOVE and DELETE.
+"""Generates the code for CREATE, MERGE, SET, REMOVE and DELETE.
 
 Each clause collects its input first, writes row after row, and only then gives its rows. So no
 clause sees a part of another one's effects. The writes go to an ``Overlay``, which is dropped if
@@ -50,7 +50,10 @@ def _create(g: Generator, plan: p.Create, enclosing: Enclosing) -> Iterator[Row]
 
 
 def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[str, str]:
-    """Write the code for each new entity's map of properties; return their names by variable."""
+    """Generate code that computes the property map of each new node and relationship.
+
+    Returns the code for each map, keyed by the entity's Cypher variable.
+    """
     found: dict[str, str] = {}
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     for new in entities:
@@ -71,7 +74,7 @@ def _properties(run: FunctionRun, value: Any) -> Mapping[str, Any]:
 
 
 def _created(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, str]) -> Row:
-    """Write the code that creates the nodes and relationships for one row."""
+    """Generate code that creates the nodes and relationships for one row."""
     g.charge(_CREATE_STEPS * len(maps))
     new: Row = {}
     for node in plan.nodes:
@@ -161,7 +164,10 @@ def _update(g: Generator, plan: p.Update, enclosing: Enclosing) -> Iterator[Row]
 
 
 def _update_row(g: Generator, items: tuple[p.UpdateItem, ...], row: Row) -> None:
-    """Write the code of SET for a row, which computes an entity's values before setting them."""
+    """Generate code that applies SET and REMOVE items to one row.
+
+    Consecutive assignments to one entity compute all their values before any is written.
+    """
     groups = groupby(items, lambda i: i.subject if i.action in _SINGLE_PROPERTY else object())
     for group in (list(members) for _, members in groups):
         subject = evaluate(g, group[0].subject, row)
@@ -211,7 +217,7 @@ def _key(name: Any) -> str:
 
 
 def _owner(g: Generator, subject: Value) -> tuple[str, str]:
-    """The code that tells whether the subject is a node, and the code of its id."""
+    """Return two Python expressions: whether ``subject`` is a node, and its id."""
     if subject.kind in ENTITIES:
         return str(subject.kind is Kind.NODE), subject.code
     g.fall_back_if(f"type({subject.code}) not in (NodeRef, RelationshipRef)")

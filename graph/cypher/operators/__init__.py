@@ -1,1 +1,1 @@
-"""Operators: what runs a plan, a chunk of rows at a time."""
+"""The vectorized operators, which execute a plan one chunk of rows at a time."""

@@ -22,7 +22,7 @@ __all__ = ["AccessUnionOperator"]
 
 
 class AccessUnionOperator(Operator):
-    """Joins each input row with the distinct entities that any of the parts finds for it.
+    """Joins each input row with the distinct entities that the access paths ``parts`` find.
 
     A single part yields no duplicates for a row, so only the results of earlier parts are kept
     for deduplication. With ``is_early``, a part that fails is run again, so all results are kept.
@@ -106,7 +106,10 @@ class AccessUnionOperator(Operator):
     def _found(
         self, execution: Execution, part: Operator | None, chunk: Chunk, start: int, stop: int
     ) -> Iterator[IntArray]:
-        """Yield the pairs of one task."""
+        """Run one access path, or the fallback scan if None, for rows ``start`` to ``stop``.
+
+        Each result is encoded as ``id * chunk.length + row``.
+        """
         if part is None:
             for ids in all_ids(execution, self.kind, self.fallback_label):
                 yield ids * chunk.length + start

@@ -1,4 +1,4 @@
-"""Aggregation and DISTINCT: hash grouping over vectors, which spills (``spilling/groups.py``).
+"""Aggregation and DISTINCT by vectorized hashing, with spilling (``spilling/groups.py``).
 
 In an inner plan (``Execution.partition``), the number of the outer row is an additional key, so
 that groups never mix outer rows. An aggregation without keys returns one row for each outer row,
@@ -229,7 +229,7 @@ class _Groups:
         self._known.spill()
 
     def finish(self) -> Iterator[Chunk]:
-        """Yield a row for each group, and give back their memory."""
+        """Yield the result row of each group, and release the groups' memory."""
         self._close_entities()
         if self._deferred is not None and self._known is not None:
             yield from self._finish_deferred(self._deferred.by_group(), self._known.drain())
@@ -310,7 +310,7 @@ class _EntityGroups:
 def _kept_counts(
     asked: tuple[str | None, str] | None, execution: Execution
 ) -> tuple[Vector, IntArray] | None:
-    """Ask the store how many nodes have each value of a property. ``asked`` is (label, key).
+    """Fetch the store's counts of nodes per property value. ``asked`` is (label, key).
 
     Returns None if the store has no such counts, or if this run cannot use them.
     """

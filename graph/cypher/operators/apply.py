@@ -46,7 +46,7 @@ def _inner(execution: Execution, inner: Operator, row: str, chunk: Chunk) -> Ite
 
 
 class OptionalOperator(Operator):
-    """Rows of the inner plan; an input row without any comes out once, with nulls."""
+    """A left outer join with the inner plan: an input row without a match is padded with nulls."""
 
     __slots__ = ("inner", "input", "nulls", "row")
 
@@ -96,7 +96,7 @@ class OptionalOperator(Operator):
 
 
 class KeepOrderOperator(Operator):
-    """The rows of the inner plan, in the order of the input rows that they belong to."""
+    """Runs the inner plan, and sorts its results by the input row that they belong to."""
 
     __slots__ = ("inner", "input", "row")
 
@@ -147,7 +147,7 @@ class KeepOrderOperator(Operator):
 
 
 class SemiApplyOperator(Operator):
-    """Input rows for which the inner plan gives a row, or (``negated``) none."""
+    """Keeps the input rows that have a match in the inner plan, or with ``negated`` have none."""
 
     __slots__ = ("inner", "input", "negated", "ordered", "row", "timing")
 
@@ -216,7 +216,7 @@ def exists(
 
 
 class RollUpOperator(Operator):
-    """Adds a column: whether the inner plan gives rows, how many, or a list of their values."""
+    """Adds a column with the result of an EXISTS, COUNT or COLLECT over the inner plan."""
 
     __slots__ = ("inner", "input", "mode", "name", "ordered", "row", "value")
 

@@ -44,7 +44,7 @@ __all__ = [
     "true_rows",
 ]
 
-# The input of a statement that stands alone.
+# The input of a top-level statement: one row without columns.
 ONE_ROW = Chunk({}, 1)
 # For most operators, a batch of this size costs little more than a single row.
 FEW_ROWS = 64
@@ -253,7 +253,7 @@ def _by_bytes(
 
 
 def slices(chunk: Chunk, rows: int) -> Iterator[Chunk]:
-    """The chunk in pieces of at most ``rows`` rows."""
+    """Split a chunk into chunks of at most ``rows`` rows."""
     if chunk.length <= rows:
         if chunk.length:
             yield chunk

@@ -312,7 +312,7 @@ class _Rewriter:
         return rows._replace(plan=_passing(on_top, rows.weight))
 
     def _times(self, rows: _WeightedPlan, plan: p.Plan, factor: s.Expression) -> _WeightedPlan:
-        """A plan on top of ``rows``, whose weights are multiplied by ``factor``."""
+        """Return ``plan``, an extension of ``rows``, with weights multiplied by ``factor``."""
         if rows.weight is None and isinstance(factor, s.Variable):
             return _WeightedPlan(plan, factor.name)
         weight = rows.weight or self._fresh("matches")

@@ -107,7 +107,7 @@ RULES: dict[str, _Rule] = {
 def rewrite_plan(
     plan: p.Plan, names: tuple[str, ...], statistics: Statistics, one_row: bool = True
 ) -> p.Plan:
-    """The plan after all rewrites; ``names``: the result's columns.
+    """Apply all rules to a plan whose result has the columns ``names``.
 
     ``one_row`` says that the plan's input is a single row. That is false only for the later pieces
     of a statement with CALL IN TRANSACTIONS.

@@ -1,4 +1,4 @@
-"""Whether a subquery that writes may run for many outer rows at once.
+"""Decides whether a subquery that writes may run for many outer rows at once.
 
 ``MATCH (u:User) CALL (u) { CREATE (u)-[r:WROTE]->(p) }``::
 
@@ -82,7 +82,7 @@ def row_order(plan: p.Plan) -> p.Plan:
 
 
 def _ordered(plan: p.Plan) -> p.Plan:
-    """The plan with a ``RowOrder`` below each write whose input might be out of order."""
+    """Insert a ``RowOrder`` below each write whose input rows might be out of order."""
     # The rule runs bottom-up, so it has already processed this step's inner plan.
     if isinstance(plan, (p.Apply, p.Merge)):
         step: p.Plan = replace(plan, input=_ordered(plan.input))
@@ -95,7 +95,7 @@ def _ordered(plan: p.Plan) -> p.Plan:
 
 
 def _keeps_order(plan: p.Plan) -> bool:
-    """Whether an inner plan certainly gives its rows in the order of its argument's."""
+    """Whether an inner plan is guaranteed to preserve the order of its outer rows."""
     while not isinstance(plan, (p.Argument, p.RowOrder)):
         if not keeps_order(plan) and not isinstance(plan, p.Sort):
             return False
@@ -150,7 +150,7 @@ class _WrittenProperty(NamedTuple):
 
     subject: s.Expression
     key: str | None
-    own: bool  # the row has certainly created the subject
+    own: bool  # whether the same row is known to have created the subject
 
 
 def _keys(properties: s.Expression | None) -> list[str | None]:
@@ -218,7 +218,7 @@ class _Judge:
         self._merges = {id(node): self._merged_by(node) for node in self.nodes}
 
     def guards(self) -> tuple[p.Guard, ...] | None:
-        """The guards under which a chunk may run as a batch; ``None`` if no chunk may."""
+        """Return the run-time checks that allow a chunk to run as a batch; None if it never may."""
         if self._deletes_what_it_finds():
             return ()
         if _replaces(self.nodes):

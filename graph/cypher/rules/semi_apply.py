@@ -20,7 +20,7 @@ __all__ = ["semi_apply"]
 
 
 def semi_apply(plan: Plan) -> Plan:
-    """``Filter(v, RollUp(v := exists))`` becomes ``SemiApply``; with NOT likewise."""
+    """Replace a filter on an EXISTS column, or on its negation, by a ``SemiApply``."""
     match plan:
         case Filter(RollUp(below, inner, row, name, "exists"), test):
             if test in (Variable(name), Unary("NOT", Variable(name))):

@@ -1,4 +1,4 @@
-"""Aggregates over different branches of a pattern do not need the product of those branches.
+"""Aggregates each branch of a pattern separately, to avoid the product of the branches.
 
 ``MATCH (u:User)-[r:KNOWS]->(a), (u)-[s:WROTE]->(b) RETURN u, count(DISTINCT a) AS x,
 count(DISTINCT b) AS y``::
@@ -77,7 +77,7 @@ def _can_run_again(step: p.Plan) -> bool:
 
 
 def _fan_out(plan: p.Plan, names: frozenset[str]) -> float:
-    """By how much the steps that bind one of ``names`` are expected to multiply the rows.
+    """Estimate the factor by which the steps that bind any of ``names`` multiply the rows.
 
     A search for shortest paths does not count, because every part would have to repeat it.
     """

@@ -1,4 +1,4 @@
-"""A plan that is too deep for the interpreter's stack is cut into stages.
+"""Cuts a plan into consecutive stages if it is too deep for the interpreter's stack.
 
 This example has two steps per stage. Real stages have 32.
 
@@ -12,8 +12,8 @@ This example has two steps per stage. Real stages have 32.
 
 Rules, the compiler and running operators each take a few frames of the stack for every step of a
 plan, and the interpreter allows about 1,000. Scripts and language models write statements with
-hundreds of clauses, which make one long chain of steps. Stages lie side by side, so the depth of
-the plan no longer grows with the number of its clauses.
+hundreds of clauses, which make one long chain of steps. Stages are siblings in the plan tree, so
+the depth of the plan no longer grows with the number of its clauses.
 
 The rows between two stages are held in memory. A clause that writes holds its input anyway, but a
 read loses its early stop at LIMIT there. So a plan of ordinary depth is never cut.
@@ -40,7 +40,7 @@ _SYNTAX_ERROR = "Neo.ClientError.Statement.SyntaxError"
 
 
 def in_stages(plan: Plan) -> Plan:
-    """The plan with its long chains cut, if it is deep.
+    """Cut a deep plan's long chains of steps into stages. Return any other plan unchanged.
 
     Raises:
         LimitError: the plan has too many steps, or is too deep even in stages.

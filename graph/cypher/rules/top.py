@@ -114,7 +114,7 @@ def _adds_columns(plan: p.Plan) -> bool:
 
 
 def _computes(step: p.Plan, values: list[Expression]) -> bool:
-    """Whether a step does more than hand on columns and compute the sort ``values``."""
+    """Whether a step does more than pass columns through and compute the sort keys ``values``."""
     if not isinstance(step, (p.Project, p.Extend)):
         return True
     return not all(isinstance(item, Variable) or item in values for _, item in step.items)

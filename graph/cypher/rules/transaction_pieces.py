@@ -39,9 +39,9 @@ class StatementPiece:
 
 @dataclass(frozen=True, slots=True)
 class PlannedPiece:
-    """The plan of one piece, with the ``columns`` it begins with and the ``fields`` it gives.
+    """The plan of one ``StatementPiece``, with its input ``columns`` and output ``fields``.
 
-    ``nulls`` are the fields of a body that are null after a failed batch.
+    ``nulls`` are the subquery's result columns, which are null for the rows of a failed batch.
     """
 
     plan: p.Plan

@@ -119,7 +119,7 @@ def _followed(
 
 
 def node_scan(scan: p.RelationshipScan, end: str, labels: list[str]) -> p.Step:
-    """A scan for one end of the relationships, by its first label if it has any."""
+    """Build a node scan for the end ``end`` of a relationship scan, using its first label."""
     if labels:
         return p.NodeLabelScan(scan.input, end, labels[0], rows=scan.nodes)
     return p.AllNodesScan(scan.input, end, rows=scan.nodes)

@@ -1,4 +1,4 @@
-"""Where duplicates do not matter, an OPTIONAL MATCH whose variables nobody reads is left out.
+"""Removes an OPTIONAL MATCH whose variables are unused, if duplicate rows do not matter.
 
 ``MATCH (u:User) OPTIONAL MATCH (u)-->(p) RETURN count(DISTINCT u) AS n``::
 

@@ -1,4 +1,4 @@
-"""A scan that looks for one value of a property need not look at every node.
+"""Pushes an equality on a property down into a node scan, which can then skip nodes.
 
 ``MATCH (u:User {id: $id}) RETURN u``::
 
@@ -8,7 +8,7 @@
 
 Without an index, such a lookup is a scan with a filter above it. The filter's value goes to the
 scan as a hint: the store finds an integer or a string by comparing the cells of one column, without
-making ids and vectors of all nodes. The filter stays, so the hint may find too much.
+making ids and vectors of all nodes. The filter stays, so the scan is allowed to return extra nodes.
 """
 
 from __future__ import annotations

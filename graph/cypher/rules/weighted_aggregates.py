@@ -69,7 +69,10 @@ def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool)
 
 
 def _subject(names: frozenset[str], pattern: p.CountedPattern) -> str | None:
-    """Return the single node in ``names``, or the relationship if the other names are its ends."""
+    """Return the pattern element that an aggregate over the variables ``names`` belongs to.
+
+    ``names`` must be one node, or one relationship and optionally its ends. Otherwise return None.
+    """
     for link in pattern.links:
         if link.role == "each" and names - {link.source, link.target} == {link.relationship}:
             return link.relationship

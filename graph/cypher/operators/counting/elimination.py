@@ -1,10 +1,10 @@
-"""Counts a network by summing its variables out, one after the other.
+"""Counts the matches of a factor network (``network.py``) by summing out one variable at a time.
 
-* A variable with one neighbour is a product of a matrix and a vector. That is all that a pattern
+* A variable with one neighbour is eliminated by a matrix-vector product. That is all that a pattern
   without cycles needs (Yannakakis 1981), and it takes one pass over each factor.
-* A variable with two neighbours is a product of two matrices, the cheapest one first. One that
-  would be too large is made for a piece of one neighbour's nodes at a time.
-* A triangle, and whatever has no such variable, is left to ``cycles.py``.
+* A variable with two neighbours is eliminated by a matrix product, the cheapest first. A product
+  that would be too large is computed in batches of one neighbour's nodes.
+* A triangle, or a network without such a variable, is enumerated by ``cycles.py``.
 
 This is variable elimination as in Abo Khamis, Ngo, Rudra 2016, "FAQ: questions asked frequently".
 """
@@ -64,7 +64,7 @@ def simplify(network: FactorNetwork, kept: Sequence[int], room: CountMemory) -> 
 
 
 def counted(network: FactorNetwork, axes: Axes, room: CountMemory) -> Any:
-    """Compute the count of a network. This consumes the network."""
+    """Count the matches of a factor network, grouped by ``axes``. This modifies the network."""
     kept = [variable for variable, _ in axes]
     with room.scope():
         network.sum_leaves(kept)

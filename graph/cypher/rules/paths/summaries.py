@@ -81,7 +81,7 @@ def summarised(
 
 
 def _can_summarise(step: p.VariableExpand, needs: PathNeeds) -> bool:
-    if step.only_shortest:  # those paths form a graph without cycles, even without a direction
+    if step.only_shortest:  # shortest paths form a DAG, even for an undirected pattern
         return not needs.continued
     is_each = any(measure.wanted is p.Wanted.EACH for measure in needs.measures)
     if is_each and step.cost_limit is not None:
@@ -122,7 +122,10 @@ def _tests_of_target(
 
 
 def fused(readers: list[p.Plan]) -> list[p.Plan]:
-    """Inline the last projection into the aggregation, so that no aggregates share a path value."""
+    """Inline the last projection into the aggregation above it.
+
+    Each aggregate then has its own copy of a path value such as the cost.
+    """
     match readers:
         case [*earlier, p.Project(_, items) as last, p.Aggregation() as consumer]:
             computed = {name for name, value in items if not isinstance(value, s.Variable)}

@@ -37,11 +37,12 @@ class PathUses:
     """Describes how the steps above an expansion (its ``readers``) use its paths.
 
     Attributes:
-        folds: the fold of each new column. Each place in the statement has a column of its own.
+        folds: the fold of each new column. Each occurrence of a fold in the statement gets its own
+            column.
         values: for each column that is computed from folds, its value in terms of their columns.
         unwound: the variables that UNWIND takes from the path's nodes or relationships.
         avoiding: the later expansions that must not use the path's relationships.
-        reads_path: some reader needs the path in another way than these.
+        reads_path: whether a later step uses the path in any other way, so that it must be built.
     """
 
     def __init__(
@@ -123,7 +124,7 @@ class PathUses:
         self._scope = after
 
     def _hands_on(self, name: str, value: s.Expression, after: PathScope) -> bool:
-        """Whether an item is the path or a list along it. If so, it is noted in ``after``."""
+        """Whether ``value`` is the path or a list along it. If so, add ``name`` to ``after``."""
         scope = self._scope
         if isinstance(value, s.Variable) and value.name in scope.paths | scope.longer:
             (after.paths if value.name in scope.paths else after.longer).add(name)
@@ -161,7 +162,10 @@ class PathUses:
         return item
 
     def _step_list(self, source: s.Expression) -> s.Expression | None:
-        """The expression that UNWIND reads in place of a list along the path, if there is one."""
+        """Rewrite an UNWIND source such as ``nodes(p)`` to read the columns ``step_lists``.
+
+        Returns None if the source is not a list that those columns can replace.
+        """
         if isinstance(source, s.ListComprehension):
             inner = self._step_list(source.source)
             return inner and replace(source, source=inner)
@@ -203,7 +207,7 @@ class PathUses:
 
 
 def with_expressions(step: p.Plan, change: Callable[[s.Expression], s.Expression]) -> p.Plan:
-    """A filter, projection, UNWIND or aggregation with each of its expressions changed."""
+    """Apply ``change`` to each expression of a filter, projection, UNWIND or aggregation."""
 
     def visit(part: object) -> object:
         if isinstance(part, s.Expression):
