@@ -2,7 +2,8 @@
 
 Columns get the declared types, and nodes their implied labels. A mapping is refused if the servers
 would refuse each of its rows: for a reversed relationship, or a name that a closed schema lacks.
-That also keeps the constraint on a table's key from declaring a misspelled label.
+Without this check, creating the constraint for a table's key would add a misspelled label to the
+schema.
 """
 
 from __future__ import annotations

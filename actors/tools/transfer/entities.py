@@ -17,7 +17,7 @@ __all__ = [
 
 
 class FileProblem(Exception):
-    """A file that cannot be read or written as it is; the message names place and remedy."""
+    """A file cannot be read or written. The message gives the location and the remedy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +43,7 @@ class NodeRow:
 
 @dataclass(slots=True)
 class RelationshipRow:
-    """A relationship in a file, between the keys of two nodes."""
+    """A relationship in a file. ``start`` and ``end`` are the keys of its nodes."""
 
     start: str
     end: str
@@ -54,11 +54,11 @@ class RelationshipRow:
 
 @dataclass(slots=True)
 class Skipped:
-    """A row, or one reference in it, that cannot be imported, and why."""
+    """A row, or one foreign key of a row, that cannot be imported, with the reason."""
 
     origin: Origin
     reason: str
-    # Only a foreign key was skipped, and the row's node is still imported.
+    # If set, only a foreign key was skipped, and the row's node is still imported.
     is_reference: bool = False
 
     def __str__(self) -> str:

@@ -1,7 +1,7 @@
-"""Batches of some thousand nodes or relationships from files.
+"""``Batch``: a few thousand nodes or relationships that were read from a file.
 
-A batch stores its properties by columns. Where rows have few of many keys, columns would be nearly
-empty, so such a batch keeps a map for each row.
+Properties are stored in columns. If the rows are sparse (each has only a few of many property
+keys), the batch stores one map per row instead.
 """
 
 from __future__ import annotations
@@ -108,8 +108,8 @@ class Batch:
     # None means all properties.
     match_by: tuple[str, ...] | None = None
     matching: Matching = Matching.NEVER
-    # For a foreign key: the end (0 or 1) that may have only one such relationship, and the label at
-    # the other end.
+    # Set for a foreign key, which allows each node only one such relationship. It holds that node's
+    # end (0: start, 1: end), and the label at the other end.
     single: tuple[int, str] | None = None
     # For a foreign key, ``own_end`` is the end (0 or 1) that is the row's own node. ``key_values``
     # has the foreign key's columns that are not normally stored. They become properties of that
@@ -198,7 +198,7 @@ class ImportInput(Protocol):
 
 
 def id_text(cell: Any) -> str:
-    """An id as text: ids are equal if their texts are, whatever types their files gave them."""
+    """Convert an id to text. Ids are compared as text, regardless of their types in the files."""
     if type(cell) is int:
         return str(cell)
     if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):

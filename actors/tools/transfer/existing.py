@@ -1,12 +1,13 @@
 """Matches the rows of an import with the nodes and relationships that the graph has.
 
 A row with a key matches the entity with that key. A row without a key matches an entity with the
-same properties, and each entity is matched only once: two equal rows stay two. Only entities that
-existed when this run began are considered, so an import into empty labels and types needs no
-further queries.
+same properties, and each entity is matched only once, so two equal rows become two entities. Only
+entities that existed when this run began are considered, so an import into empty labels and types
+needs no further queries.
 
-Keys that are integers or text go to ``rayft.import.find`` as one column, and ids come back as one.
-Other answers come as one row of lists, because the driver is slow with many rows.
+Integer and string keys are sent to ``rayft.import.find`` as one encoded column, and the ids come
+back as a column, too. Other lookups return a single row of lists, because the driver is slow with
+many rows.
 """
 
 from __future__ import annotations
@@ -46,13 +47,14 @@ __all__ = ["SEVERAL", "Existing", "ExistingMatches", "has_first_nodes"]
 _IDS_A_QUERY: Final = 50_000
 _KEYS_A_QUERY: Final = 20_000
 _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
-# Integer keys are deduplicated with a table over their range if it has at most this many slots per
-# key.
+# Integer keys are deduplicated with a bitmap if their range is smaller than this factor times their
+# count.
 _PLACES_A_KEY_MAX: Final = 4
 _FIRST_NODES: Final = 5
 # If a batch has more labels or types than this, a single query first finds out which of them exist.
 _ASKED_NAMES_MAX: Final = 16
-# How the text of a key begins, for each type other than integers, strings and UUIDs.
+# Patterns that recognize a key's type from the start of its text. Integers, strings and UUIDs are
+# handled separately.
 _KEY_FORMS: Final = {
     "double": re.compile(r"-?[\dIN]"),
     "boolean": re.compile("true|false"),
@@ -81,14 +83,14 @@ class ExistingMatches:
 
 
 class Existing:
-    """Looks an import's rows up in the graph. It must see each batch once, in order."""
+    """Looks up an import's rows in the graph. Pass each batch exactly once, in order."""
 
     def __init__(self, database: ImportTarget) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
         # Keys that are looked up by a Cypher query, because the bulk lookup failed for them.
         self._asked_in_cypher: set[NodeIdentity] = set()
-        # The ids of the nodes not yet matched to a keyless row, by label and hash of properties.
+        # Existing nodes that no keyless row has matched yet: label -> property hash -> node ids.
         self._keyless: dict[str, dict[int, list[int]]] = {}
         self._taken: set[int] = set()  # relationships already matched to a keyless row
 
@@ -115,7 +117,7 @@ class Existing:
         return ids[places]
 
     def _by_column(self, identity: NodeIdentity, keys: Vector) -> IntArray | None:
-        """Look keys up through the procedure; None if the caller must fall back to ``_by_key``."""
+        """Look up keys with ``rayft.import.find``. None means: fall back to ``_by_key``."""
         is_plain = keys.kind is Kind.INT or identity.types == ("string",)
         if len(identity.properties) > 1 or not is_plain or identity in self._asked_in_cypher:
             return None
@@ -238,7 +240,7 @@ class Existing:
 
 
 def has_first_nodes(database: ImportTarget, source: ImportInput) -> bool:
-    """Whether the graph has nodes that equal the first ones of a source."""
+    """Whether the first few nodes of ``source`` already exist in the graph."""
     batch = next(source.nodes(), None)
     if batch is None:
         return False

@@ -1,7 +1,7 @@
 """Exports the graph or a query's rows from one state of a running cluster.
 
-All is read in one transaction in read mode, which sees one state from its first statement on. Rows
-are written as they arrive, so memory does not grow with the graph.
+Everything is read in one read transaction, which sees a consistent snapshot. Rows are written as
+they arrive, so memory use does not grow with the graph.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ MATCH (a)-[r]->(b) RETURN id(a), id(b), type(r), properties(r)
 
 @contextmanager
 def one_state(driver: neo4j.Driver, database: str | None) -> Iterator[neo4j.Transaction]:
-    """A transaction whose statements all see one state of the graph."""
+    """Open a read transaction, in which all statements see the same snapshot."""
     options: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "fetch_size": FETCH_ROWS}
     with (
         driver.session(database=database, **options) as session,

@@ -77,11 +77,12 @@ class Files:
     paths: list[Path] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
     nested: bool = False  # whether the database stores maps and nested lists
-    # The delimiters and dialects that a mapping has saved, by the name of a file or table.
+    # CSV delimiters and dialects from a mapping file, keyed by file name or table name.
     layouts: dict[str, MappingOptions] = field(default_factory=dict)
     # For each SQLite file, the SQL queries to import, by table name.
     queries: dict[Path, Mapping[str, str]] = field(default_factory=dict)
-    external: ExternalSources | None = None  # without it, only plain local files are read
+    # Access to databases and URLs. If None, only plain local files are read.
+    external: ExternalSources | None = None
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
     @property
@@ -89,7 +90,7 @@ class Files:
         return not (self.paths or self.tables)
 
     def shown(self, text: str) -> str:
-        """Replace the paths of downloaded files in a text by their addresses."""
+        """Replace the temporary paths of downloaded files in a message with their URLs."""
         return self.external.shown(text) if self.external else text
 
     def add(
@@ -184,7 +185,10 @@ class Files:
             self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
 
     def _export(self, folder: Path) -> dict[Path, DeclaredTable]:
-        """The tables of a folder that Kuzu has exported, by their files; empty for any other."""
+        """Return the tables of a Kuzu export folder, keyed by the path of their data file.
+
+        The result is cached. It is empty if the folder is not a Kuzu export.
+        """
         if folder not in self._exports:
             if self.external and is_export(folder):
                 self.external.fetch(list(folder.iterdir()))
@@ -229,13 +233,13 @@ def find_files(
     """Open all files that a command names.
 
     Args:
-        paths: files of any form, folders of them, and addresses, which need ``external``.
+        paths: files of any format, folders of them, and addresses, which need ``external``.
         nodes: ``Label1:Label2=header.csv,data.csv``, as ``neo4j-admin`` takes them.
         relationships: ``TYPE=header.csv,data.csv``.
-        nested: what ``stores_nested`` says of the database.
+        nested: whether the database stores maps and nested lists (``stores_nested``).
 
     Raises:
-        FileProblem: one of them cannot be read, or its form is unknown.
+        FileProblem: a file cannot be read, or its format is unknown.
     """
     files = Files(nested=nested, external=external)
     for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
@@ -255,7 +259,7 @@ def find_files(
 def _chosen(
     tables: list[Table], path: Path, options: MappingOptions, *, is_named: bool
 ) -> list[Table]:
-    """The sheets or tables of a file that ``--table`` names, or all."""
+    """Select the sheets or tables of a file that ``--table`` names, or all without that flag."""
     if not tables or not tables[0].part:
         return tables
     wanted = {name.lower() for name in options.table}
@@ -311,7 +315,7 @@ def _parts(path: Path) -> list[Path]:
 
 
 def _matching(pattern: Path) -> list[str]:
-    """The files whose names match a regular expression, by which ``neo4j-admin`` chooses them."""
+    """List the files whose names match ``pattern`` as a regular expression, as in neo4j-admin."""
     try:
         name = re.compile(pattern.name)
         return sorted(str(path) for path in pattern.parent.iterdir() if name.fullmatch(path.name))
@@ -320,7 +324,10 @@ def _matching(pattern: Path) -> list[str]:
 
 
 def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
-    """Group the files of a folder, with a separate header first in its group."""
+    """Group a folder's files by the input that they form.
+
+    A header file comes first in its group.
+    """
     if parts := parts_in(path):
         return [parts]
     groups: list[list[Path]] = []

@@ -1,9 +1,9 @@
-"""GraphML, as Gephi, yEd, NetworkX and APOC read and write it.
+"""Reads and writes GraphML, compatibly with Gephi, yEd, NetworkX and APOC.
 
-GraphML has five types of values. Others are text, and the description of their key names the type.
-Labels are in the attribute ``labels`` (``:Person:Writer``), types of relationships in ``label``.
-Labels with a colon are also in a key of their own. TinkerPop has both in the keys ``labelV`` and
-``labelE``.
+GraphML has only a few scalar types. Other values are written as text, and the ``<desc>`` of their
+``<key>`` names the real type. Labels are stored in the attribute ``labels`` (``:Person:Writer``),
+and relationship types in ``label``. Labels that contain a colon are also stored under a separate
+key. TinkerPop uses the keys ``labelV`` and ``labelE`` instead.
 """
 
 from __future__ import annotations
@@ -250,7 +250,10 @@ class GraphMLSource:
             yield RelationshipRow(start, end, str(kind), properties, origin)
 
     def _elements(self, kind: str) -> Iterator[tuple[Origin, _Element, Any]]:
-        """Yield the file's nodes or edges, each with its properties or the error in them."""
+        """Yield (origin, element, properties) for each node or edge of the file.
+
+        If the properties cannot be parsed, an error message takes their place.
+        """
         parser = _GraphmlParser(str(self._path))
         with open_bytes(self._path) as file:
             while True:

@@ -6,9 +6,9 @@ decides how much of it stays in memory. It is a hash table with open addressing.
 import. Sequence numbers map to graph ids through runs of consecutive ids; a batch of new nodes
 forms one run.
 
-The 128 bits of a short id are its own bytes. Those of a longer one are two 64-bit hashes, so
-collisions are negligible. Hashes and slots depend on secrets, so nobody can choose ids that
-collide.
+The fingerprint of a short id consists of the id's bytes. That of a longer id consists of two 64-bit
+hashes, so collisions are negligible. The hash functions are randomly seeded, so colliding ids
+cannot be crafted.
 """
 
 from __future__ import annotations
@@ -109,7 +109,7 @@ class IdTable:
         return found
 
     def _enter(self, names: npt.NDArray[np.int64]) -> tuple[IntArray, BoolArray]:
-        """Insert keys into the hash table, and return each one's row and whether it is new."""
+        """Insert fingerprints. Returns the slot of each one, and a mask of those that are new."""
         rows, mask = self._rows, len(self._rows) - 1
         places = _places(names, len(self._rows))
         fresh = np.zeros(len(names), np.bool_)
@@ -165,7 +165,10 @@ def _in_utf8(texts: Sequence[str]) -> tuple[bytes, IntArray, IntArray]:
 
 
 def _in_digits(numbers: IntArray) -> tuple[bytes, IntArray, IntArray]:
-    """The same as ``_in_utf8`` for the texts of integers that are not negative."""
+    """Format non-negative integers in decimal.
+
+    Returns (data, starts, lengths), like ``_in_utf8``.
+    """
     lengths = _TENS.searchsorted(numbers, "right") + 1
     width = int(lengths.max())
     digits = np.empty((len(numbers), width), np.uint8)

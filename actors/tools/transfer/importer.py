@@ -1,15 +1,16 @@
 """Imports the nodes and relationships of files into a running cluster, each exactly once.
 
-Rows go in batches, by columns, each one autocommit statement. It also creates a node
-``:RayftImport``, which says how many rows the batch had, and which ids its nodes have. A repeated
-run of the same import reads there how far it came. Rows are counted, not remembered: the files give
-the same rows in the same order each time. ``forget`` removes these records when everything is done.
+Rows are sent in columnar batches, with one autocommit statement per batch. That statement also
+creates a progress record: a ``:RayftImport`` node with the batch's row count and the ids of its
+nodes. A rerun of the same import reads these records to find where to resume. Row counts are enough
+for that, because the files yield the same rows in the same order each time. ``forget`` deletes the
+records when the import is complete.
 
 A batch has an idempotency key, derived from its position. So it can be sent again when its outcome
 is not known, and when an earlier process has left it in flight: the database applies it once.
 
-Where the database refuses a batch because of a row in it, such as one that breaks a constraint,
-halves of the batch are tried until the row is found, which is left out then.
+If the database rejects a batch because of one row, such as one that violates a constraint, the
+batch is bisected until that row is found. The row is then skipped.
 """
 
 from __future__ import annotations
@@ -59,7 +60,7 @@ __all__ = [
     "with_ends",
 ]
 
-# Larger batches are halved: other clients wait while one is written.
+# A batch above this encoded size is split in half, because other clients wait while it is written.
 BATCH_BYTES: Final = 4 * 2**20
 SKIPPED_KEPT: Final = 1_000  # the most skipped rows whose lines are kept for the report
 SHOWN_MAX: Final = 20  # the examples that a report shows for each kind of problem
@@ -110,7 +111,7 @@ class ImportReport:
     resumed: int = 0  # rows that earlier runs had dealt with
     statements: dict[str, int] = field(default_factory=dict)  # the statement count of each script
     skipped_count: int = 0
-    skipped_references: int = 0  # the part of ``skipped_count`` that are references
+    skipped_references: int = 0  # how many of ``skipped_count`` are foreign keys, not whole rows
     skipped: list[Skipped] = field(default_factory=list)  # the first ``SKIPPED_KEPT`` skipped rows
     # The line numbers of all skipped rows, by file.
     left_out: dict[str, list[int]] = field(default_factory=dict)
@@ -183,8 +184,8 @@ class _BatchWork:
 class Importer:
     """Imports sources into a cluster, and resumes an earlier run of the same import.
 
-    ``name`` identifies the files and flags, and ``files`` describes them for people. ``progress``
-    is called with numbers of rows that were read.
+    ``name`` is a digest that identifies the files and flags, and ``files`` describes them in
+    messages. ``progress`` is called with the row count of each batch that is read.
     """
 
     def __init__(

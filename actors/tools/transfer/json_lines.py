@@ -1,7 +1,8 @@
 """Graphs as JSON Lines: a node or relationship on each line, as ``apoc.export.json`` writes them.
 
-JSON has no dates and the like. They are text, and ``types`` names the type of each such property.
-So programs that know nothing of it can read the file, and an import gets the same values.
+Values that JSON lacks, such as dates, are written as text, and the member ``types`` records the
+type of each such property. Other programs can ignore that member, and an import uses it to restore
+the original values.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Rewrites scripts that the tools of Neo4j 2 to 4 exported into current Cypher.
 
-``apoc.export.cypher`` wrote for neo4j-shell by default, whose BEGIN, COMMIT and SCHEMA AWAIT end
-with their line. The import chooses its own transactions, so these are dropped. A parameter that
-``:param`` has set is written into the statements that use it, so each of them stands alone.
+By default, ``apoc.export.cypher`` wrote scripts for neo4j-shell, in which BEGIN, COMMIT and SCHEMA
+AWAIT have no semicolon. These commands are dropped, because the import chooses its own
+transactions. Values set by ``:param`` are inlined, so that each statement is self-contained.
 """
 
 from __future__ import annotations

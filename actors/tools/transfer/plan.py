@@ -1,7 +1,8 @@
 """Plans and runs an import of files, for the command line, the handle and the web page.
 
 ``files.find_files`` opens the files, ``propose_for`` proposes their mappings, ``ImportPlan.of``
-takes a proposal without questions, and ``carried_out`` imports. Nothing here prints or asks.
+builds a plan once the proposal has no open questions, and ``carried_out`` runs the plan. This
+module neither prints nor prompts.
 """
 
 from __future__ import annotations
@@ -167,8 +168,8 @@ def carried_out(
 ) -> Iterator[ImportReport]:
     """Run or resume the import of a plan, and yield the report.
 
-    The records of the progress are deleted when the block ends: by then the user has the report.
-    ``confirm`` is called before the first write, and may raise.
+    The progress records are deleted only when the ``with`` block ends, after the user has seen the
+    report. ``confirm`` is called before the first write, and may raise.
 
     Raises:
         FileProblem: no rows were imported.

@@ -5,8 +5,8 @@ no fixed order, so it is copied to a file first. The copy also lets the import r
 data before it writes anything, and keeps the transaction on the source short. Memory holds one
 block of rows at a time.
 
-A block is a compressed run of MessagePack rows. Values that MessagePack lacks are extensions in the
-engine's own encoding.
+A block is a compressed sequence of MessagePack rows. Types that MessagePack lacks are stored as
+extension values, in the engine's own encoding.
 """
 
 from __future__ import annotations
@@ -38,7 +38,8 @@ __all__ = ["EntityCounts", "SourceGraph", "count_graph"]
 _BLOCK_BYTES: Final = 2 * 2**20
 _SIZE: Final = struct.Struct("<Q")
 _PLAIN: Final = frozenset((bool, int, float, str))
-# The most omitted properties that are reported by name, since names may be generated from data.
+# The limit on omitted properties that are reported individually. Property names may be generated
+# from data, so there can be very many.
 _PROBLEMS_MAX: Final = 100
 
 # Skip the ``:RayftImport`` nodes, in which a Rayft source records the progress of its imports.
@@ -56,7 +57,7 @@ _decode_block = msgpack.Decoder(list[bytes]).decode
 
 @dataclass
 class EntityCounts:
-    """The numbers of nodes and relationships: in all, and with each label or type."""
+    """Counts nodes and relationships, in total and per label or type."""
 
     by_name: Counter[tuple[str, str]] = field(default_factory=Counter)
 
@@ -80,7 +81,10 @@ class EntityCounts:
 
 
 def count_graph(run: Callable[[str], Iterable[Any]], after_id: int | None = None) -> EntityCounts:
-    """Count a database's nodes and relationships: all, or those of nodes after ``after_id``."""
+    """Count a database's nodes and relationships per label and type.
+
+    With ``after_id``, count only the nodes with a higher id, and their outgoing relationships.
+    """
     counts = EntityCounts()
     newer = "" if after_id is None else f" id(x) > {after_id:d}"
     for entity, query in (
@@ -106,7 +110,7 @@ class SourceGraph:
         self._database = database
         self._files = {entity: _temporary_file() for entity in _PATTERNS}
         self._read = EntityCounts()
-        # For each property that is left out: how often, and the id of the first entity.
+        # Maps a description of each omitted property to (occurrences, id of the first entity).
         self._left_out: dict[str, tuple[int, int]] = {}
         self.digest = hashlib.sha256()
         with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:

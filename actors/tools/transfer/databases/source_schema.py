@@ -1,7 +1,7 @@
-"""The indexes and constraints of another database, as statements that Rayft takes.
+"""Reads another database's indexes and constraints, as statements that Rayft can run.
 
-Neo4j and Rayft show the statement that creates each. Memgraph shows only labels and properties,
-from which the statements are written here. All are tried on an empty graph in this process that
+Neo4j and Rayft return the CREATE statements. Memgraph returns only labels and properties, from
+which this module generates the statements. They are first tried on an empty in-process graph that
 has the target's schema, so the import knows before its first write which of them will fail.
 """
 
@@ -55,7 +55,7 @@ _TYPES: Final = {
 
 @dataclass
 class SourceSchema:
-    """Statements that create constraints and indexes, and what cannot be copied."""
+    """The statements that recreate a schema, and messages about the parts that cannot be copied."""
 
     constraints: list[str] = field(default_factory=list)
     indexes: list[str] = field(default_factory=list)
@@ -91,7 +91,7 @@ def missing_schema(
     engine, root, limits = Engine(), Root.empty(), QueryLimits(nested_properties=nested)
 
     def create(statement: str) -> bool:
-        """Return whether the statement has changed the schema. Raises ``GraphError``."""
+        """Run a statement, and return whether it changed the schema. Raises ``GraphError``."""
         prepared = engine.prepare(statement)
         if prepared.kind != "schema" or prepared.schema_command.action not in _CREATING_ACTIONS:
             raise GraphError("The statement creates neither an index nor a constraint.")
@@ -148,7 +148,7 @@ def _neo4j_schema(query: Query) -> SourceSchema:
 
 
 def _graph_type(query: Query) -> list[str]:
-    """The statements that create a Rayft database's element types, and close its schema."""
+    """Return the statements that recreate a Rayft source's graph type; empty for other servers."""
     try:
         return [text for row in query(GRAPH_TYPE_STATEMENTS) for text in row["createStatements"]]
     except ClientError:

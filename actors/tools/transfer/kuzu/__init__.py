@@ -1,1 +1,1 @@
-"""The folder that ``EXPORT DATABASE`` of Kuzu or Ladybug writes, as tables."""
+"""Reads the folder that ``EXPORT DATABASE`` of Kuzu or Ladybug writes, as tables."""

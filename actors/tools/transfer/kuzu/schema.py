@@ -1,8 +1,8 @@
-"""The scripts of an exported Kuzu database: its tables, and the file that holds each of them.
+"""Parses the scripts of a Kuzu export, to find its tables and their data files.
 
 ``schema.cypher`` declares the tables. Kuzu and the first versions of Ladybug name their files in
 ``copy.cypher``; later ones have fixed names, such as ``nodes_Person.parquet``. A file has the
-declared columns in their order, after the keys of both ends if its rows are relationships.
+declared columns in order. In a file of relationships, the keys of both end nodes come first.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _NOT_IMPORTED: Final = {
 
 @dataclass(frozen=True, slots=True)
 class DeclaredTable:
-    """The rows of one file: a node table, or a relationship table between two node tables."""
+    """The declaration of one exported file: a node table, or relationships between two of them."""
 
     name: str
     types: dict[str, str]  # the types of the columns, in their order
@@ -63,7 +63,10 @@ def is_export(folder: Path) -> bool:
 
 
 def read_export(folder: Path) -> tuple[list[DeclaredTable], list[str]]:
-    """The tables of an export, and notes on what else it has. Raises ``FileProblem``."""
+    """Parse a Kuzu export.
+
+    Returns its tables, and notes about what will not be imported. Raises ``FileProblem``.
+    """
     schema, copy, index = (_text(folder / f"{name}.cypher") for name in ("schema", "copy", "index"))
     copies = [found for text in parts(copy, ";") if (found := _COPY.fullmatch(text))]
     nodes: dict[str, DeclaredTable] = {}
@@ -84,7 +87,7 @@ def read_export(folder: Path) -> tuple[list[DeclaredTable], list[str]]:
 
 
 def parts(text: str, separator: str = ",") -> list[str]:
-    """Split a part of a script at the separators that are in no quotes and no parentheses."""
+    """Split text at each ``separator`` that is outside quotes and parentheses."""
     found, start, depth = [], 0, 0
     for mark in _MARKS.finditer(text):
         depth += (mark[0] == "(") - (mark[0] == ")")
@@ -95,7 +98,7 @@ def parts(text: str, separator: str = ",") -> list[str]:
 
 
 def members(texts: list[str]) -> dict[str, str]:
-    """The names and types in texts such as ``born DATE``. Raises ``ValueError``."""
+    """Parse declarations such as ``born DATE`` into {name: type}. Raises ``ValueError``."""
     found = [member for member in map(_MEMBER.fullmatch, texts) if member]
     if len(found) < len(texts):
         raise ValueError("a column or field has no type")

@@ -1,6 +1,7 @@
 """The files of an exported Kuzu database as tables with declared names, keys, ends and types.
 
-A struct gives a map, or columns such as ``address.city``, as in any Parquet file.
+As with any Parquet file, a struct becomes a map, or is flattened into columns such as
+``address.city``.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from rayft.actors.tools.transfer.text_files import TextFile
 
 __all__ = ["KuzuTable"]
 
-# Types whose values a CSV file does not keep whole.
+# The types whose values may lose information in Kuzu's CSV format.
 _LOSSY: Final = ("FLOAT", "DOUBLE", "STRING[", "STRUCT(", "MAP(", "UNION(")
 
 

@@ -1,7 +1,7 @@
-"""Values as Kuzu writes them into CSV files, read by their declared types.
+"""Parses the values in Kuzu's CSV files according to their declared types.
 
-Within a list, a map or a struct, text has no quotes. So a comma in it cannot be told from one
-between two members, and only an export to Parquet keeps such values.
+Kuzu does not quote strings inside a list, map or struct, so a comma in such a string looks like a
+separator. Only an export to Parquet preserves those values.
 """
 
 from __future__ import annotations
@@ -38,14 +38,20 @@ _BYTE: Final = re.compile(rb"\\x([\dA-Fa-f]{2})")
 
 
 def fields_of(kind: str, container: str = "STRUCT") -> dict[str, str]:
-    """The names and types within a STRUCT, or a UNION; empty for any other type."""
+    """Parse a type such as ``STRUCT(a INT64)`` into {field name: type}.
+
+    ``container`` is STRUCT or UNION. The result is empty for a type of any other kind.
+    """
     is_one = kind.startswith(f"{container}(") and kind.endswith(")")
     return members(parts(kind[len(container) + 1 : -1])) if is_one else {}
 
 
 @lru_cache(maxsize=1_024)
 def parser_of(kind: str) -> Parser:
-    """The parser for a type's text, which raises ``ValueError``. Unknown types stay text."""
+    """Return a function that parses a CSV cell of the Kuzu type ``kind``.
+
+    The function raises ``ValueError`` for invalid text. Cells of unknown types remain text.
+    """
     if listed := _LIST.fullmatch(kind):
         return partial(_list, parser_of(listed[1]))
     if fields := fields_of(kind):
@@ -66,7 +72,10 @@ def _member(parse: Parser, text: str) -> Any:
 
 
 def _split(text: str, brackets: str, separator: str, *, is_flat: bool) -> list[str]:
-    """The members between two brackets. Unless ``is_flat``, they may have brackets themselves."""
+    """Split a bracketed text, such as ``[1,2]``, into its members.
+
+    Unless ``is_flat``, separators inside nested brackets are ignored.
+    """
     if text[:1] + text[-1:] != brackets:
         raise ValueError(f"{text!r} is not enclosed in {brackets}")
     found: list[str] = []

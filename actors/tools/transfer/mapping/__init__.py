@@ -1,1 +1,1 @@
-"""Maps an import's tables to a graph: the model, its proposal, and its file."""
+"""Maps an import's tables to a graph: the mapping model, its inference, and mapping files."""

@@ -1,4 +1,4 @@
-"""A mapping as people read it, with the first rows as they will be imported."""
+"""Describes a table's mapping for the user, with a preview of its first rows."""
 
 from __future__ import annotations
 

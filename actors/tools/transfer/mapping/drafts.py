@@ -31,8 +31,8 @@ class MappingDraft:
     key_is_given: bool = False  # whether a flag, a header or the database specified the key
     space: str | None = None
     ends: list[Reference] = field(default_factory=list)
-    references: dict[str, Reference] = field(default_factory=dict)  # by their first column
-    is_open: bool = False  # whether a question about it waits for an answer
+    references: dict[str, Reference] = field(default_factory=dict)  # keyed by their first column
+    is_open: bool = False  # whether the user must still answer a question about this table
     type_column: str = ""
 
     @property
@@ -50,14 +50,14 @@ class MappingDraft:
 
     @property
     def unused_row_numbers(self) -> list[str]:
-        """The columns that are left out, because they only count the rows."""
+        """The columns that are not imported, because they only hold row numbers."""
         profile = self.profile
         used = {*self.key, *(n for r in (*self.ends, *self.references.values()) for n in r.columns)}
         return [n for n in profile.row_numbers if n not in used and profile.counts_from_zero(n)]
 
     @property
     def id_columns(self) -> list[str]:
-        """The columns whose type allows them to identify something."""
+        """The columns whose type is suitable for a key or a foreign key."""
         columns = self.profile.columns
         return [
             name
@@ -108,7 +108,11 @@ class MappingDraft:
         return first if is_text and is_unique and not is_foreign else ""
 
     def _claim(self, column: str) -> tuple[int, ...]:
-        """A sort key for how likely this table is to own a shared column, such as ``sku``."""
+        """Score how likely it is that a column in several tables, such as ``sku``, is this one's
+        key.
+
+        The scores are tuples, for comparison between tables.
+        """
         own, table = self.column_like(column), self.profile.table
         if not own or self.profile.is_neo4j:
             return ()
@@ -148,7 +152,10 @@ class MappingDraft:
         return key if is_owner and own >= foreign and is_contained else ()
 
     def numbering(self) -> tuple[str, ...]:
-        """Find a key of a foreign key and a counter, like (order_id, line_no); empty if none."""
+        """Find a composite key made of a foreign key and a counter, like (order_id, line_no).
+
+        Returns an empty tuple if there is none.
+        """
         referring = {name for one in self.references.values() for name in one.columns}
         numbers = [n for n in self.id_columns if names.may_number_rows(n) and n not in referring]
         keys = ((*one.columns, number) for one in self.references.values() for number in numbers)
@@ -192,7 +199,10 @@ class MappingDraft:
 
 
 def _with_distinct_types(references: dict[str, Reference]) -> tuple[Reference, ...]:
-    """Rename relationship types that two foreign keys share, lest they replace each other."""
+    """Give distinct relationship types to foreign keys with the same type and target label.
+
+    Otherwise their relationships would replace each other.
+    """
     found: list[Reference] = []
     for column, reference in references.items():
         if any((one.type, one.label) == (reference.type, reference.label) for one in found):

@@ -1,8 +1,8 @@
-"""Finds the nodes within a wide table: an id that repeats, and the columns that depend on it.
+"""Finds nodes in a denormalized table: a repeating id, and the columns that depend on it.
 
 A sheet of order lines repeats each customer's id and name. The name *depends* on the id if rows
-with the same id have the same name (a functional dependency). Such nodes are only offered, and
-``--extract`` takes the offer.
+with the same id have the same name (a functional dependency). Such nodes are only suggested to the
+user, who can accept them with ``--extract``.
 """
 
 from __future__ import annotations
@@ -21,14 +21,16 @@ __all__ = ["extract_nodes"]
 # The highest fraction of distinct values in a candidate id column. An id that hardly repeats
 # determines every other column by chance.
 _DISTINCT_SHARE_MAX: Final = 0.8
-_REPEATS_MIN: Final = 20  # with fewer repeats, a column's name must link it to the id
+# If fewer rows than this repeat an id, a dependency may be chance. It then counts only if the
+# column is named after the id.
+_REPEATS_MIN: Final = 20
 _IDS_MAX: Final = 12  # the most id columns to try; each is compared with all columns
 
 
 def extract_nodes(
     draft: MappingDraft, chosen: dict[str, str], taken: Collection[str]
 ) -> list[Choice]:
-    """Give a table of nodes a reference for each chosen column, and return offers for others.
+    """Add a node-creating reference for each ``--extract`` column, and suggest further ones.
 
     ``chosen`` maps the columns of ``--extract`` to their labels, which may be empty. ``taken`` has
     the labels of the import's tables; choosing one of them raises ``FileProblem``.
@@ -72,9 +74,10 @@ def extract_nodes(
 
 
 def _owner(draft: MappingDraft, column: str, ids: list[str], certain: set[str]) -> str:
-    """The id that a column depends on; empty for none.
+    """Return the id column on which ``column`` functionally depends, or "" if there is none.
 
-    A customer's city also depends on the order, so the id with the fewest values goes first.
+    If there are several, an id with fewer distinct values is preferred: a customer's city depends
+    on the order id, too, but belongs to the customer.
     """
     profile, ranked = draft.profile, []
     for name in ids:

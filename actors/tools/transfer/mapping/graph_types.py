@@ -24,7 +24,8 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["GraphTypes"]
 
-# Entities that an interrupted import has created must not change the mapping of its next run.
+# These patterns exclude the entities that an interrupted import has created, so that its next run
+# infers the same mapping.
 _NODES: Final = "(x:{}) WHERE id(x) < $node"
 _RELATIONSHIPS: Final = "(a)-[x:{}]->(b) WHERE id(a) < $node AND id(b) < $node AND id(x) < $link"
 # SKIP 0 prevents an index scan, which is ordered by type and would bias the sample.
@@ -85,7 +86,7 @@ class GraphTypes:
 
 
 def _prevailing_type(type_names: Sequence[str], values: Sequence[str | float]) -> str:
-    """The column type that explains most values of a sample, which begins with the oldest."""
+    """Choose a column type by majority vote among sampled values, which come oldest first."""
     votes: Counter[str] = Counter()
     for name, value in zip(type_names, values, strict=True):
         kind = COLUMN_TYPES.get(name.removesuffix(" NOT NULL"), "")

@@ -1,4 +1,4 @@
-"""A table with its mapping as a source of nodes and relationships."""
+"""Converts a table's rows to batches of nodes and relationships, according to its mapping."""
 
 from __future__ import annotations
 
@@ -37,8 +37,9 @@ class MappedTable:
     """A table with its mapping, as an ``ImportInput``.
 
     With ``append``, rows without a key are not matched with equal ones in the graph.
-    ``implied_labels`` has the further labels of the nodes that references create, by their label.
-    ``added_labels`` are the mapping's labels that come from the graph type, and not from the user.
+    ``implied_labels`` maps a label to the additional labels that a node gets when a reference
+    creates it. ``added_labels`` are the mapping's labels that come from the graph type, and not
+    from the user.
 
     Raises:
         FileProblem: the mapping does not fit the table.
@@ -182,7 +183,9 @@ class MappedTable:
         return rows.keys(mapping.key, space, label, properties, "the row has no id")
 
     def _rows(self, filled: Sequence[str] = ()) -> Iterator[_RowConverter]:
-        """Yield the table's rows in blocks, only those with values in the columns ``filled``."""
+        """Yield the table's rows in blocks, without rows that have a null in a column of
+        ``filled``.
+        """
         for block in self._blocks(are_cut=bool(filled and self.mapping.references)):
             rows = _RowConverter(self.table, self.mapping, block)
             columns = [rows.cells(name) for name in filled if rows.text(name) is None]
@@ -324,7 +327,7 @@ class _RowConverter:
         return Keys(space, found, identity)
 
     def _integers(self, name: str) -> Vector | None:
-        """The values of a column if they are integers."""
+        """Return a column as an integer vector, or None if it has another type."""
         if self._mapping.column(name).type == "string" and self.text(name) is not None:
             return None
         vector = self.vector(name)
@@ -345,7 +348,7 @@ class _RowConverter:
     def names(
         self, columns: Sequence[str], given: Sequence[str], *, are_labels: bool = False
     ) -> tuple[list[list[str]], IntArray]:
-        """The distinct sets of labels, or types, of the rows, and each row's index among them."""
+        """Return the rows' distinct label sets (or types), and each row's index into that list."""
         count = len(self._block.lines)
         if not columns:
             return [list(given)], np.zeros(count, np.int64)

@@ -1,7 +1,8 @@
-"""Mappings as a YAML file that people edit.
+"""Reads and writes mapping files, which are YAML that users can edit.
 
-The file names each table and its files. With other files on the command line, the tables are found
-among those by name, so one mapping serves each new delivery of the same tables.
+A mapping file names each table and its data files. If other data files are given on the command
+line, the tables are looked up in those by name. So one mapping can be reused for new versions of
+the same tables.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ class _Strict(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
 
 
 class _ColumnEntry(_Strict):
-    """A column's entry in a mapping file. By default it is a property of its own name."""
+    """A column's entry in a mapping file. By default, the property is named after the column."""
 
     type: str
     property: str | None = None  # empty: the column is not stored
@@ -70,7 +71,7 @@ class _TableEntry(_Strict):
     query: str = ""  # SQL whose result is the table
     delimiter: str = ""
     dialect: str = ""
-    # The table's conventions, for the columns that name none of their own.
+    # The default decimal separator and date order, for columns that specify none.
     decimal: Literal["", ",", "."] = ""
     dates: Literal["", "dmy", "mdy"] = ""
     labels: tuple[str, ...] = ()
@@ -128,7 +129,9 @@ class MappingFile:
         nested: bool,
         external: ExternalSources,
     ) -> Files:
-        """Open the given files, or else those that the mapping names, as they were read before."""
+        """Open ``paths``, or else the files that the mapping names, with the saved parsing
+        options.
+        """
         options = options.of_files(self.options)
         layouts = {
             name: MappingOptions(entry.delimiter, dialect=entry.dialect)
@@ -302,12 +305,12 @@ def save_mapping(
 
 
 def _absolute(sources: Sequence[Path | str]) -> list[str]:
-    """Paths and addresses in a form in which they can be compared."""
+    """Make paths absolute so that they can be compared. URLs stay unchanged."""
     return [one if isinstance(one, str) else os.path.abspath(one) for one in sources]
 
 
 def _conventions(columns: Mapping[str, ImportColumn]) -> tuple[str, str]:
-    """The decimal separator and the order of dates on which all columns that have one agree."""
+    """Return the columns' common (decimal separator, date order); each is "" if there is none."""
     decimals = {column.reading.decimal for column in columns.values()} - {"", UNKNOWN_DECIMAL}
     orders = {column.reading.dates for column in columns.values()} - {""}
     return min(decimals) if len(decimals) == 1 else "", min(orders) if len(orders) == 1 else ""

@@ -49,7 +49,7 @@ class TableMapping:
     references: tuple[Reference, ...] = ()  # foreign keys of nodes
     label_columns: tuple[str, ...] = ()
     type_column: str = ""
-    skip_footer: bool = False  # whether a last row with totals or a remark is left out
+    skip_footer: bool = False  # whether to skip a footer row, such as one with totals
     # By default, an unlisted column becomes a property of the same name, unless it identifies an
     # end node or holds labels or types. An ``ImportColumn`` with an empty name is not stored.
     columns: Mapping[str, ImportColumn] = field(default_factory=dict)
@@ -61,7 +61,7 @@ class TableMapping:
 
     @property
     def key_properties(self) -> tuple[str, ...]:
-        """The properties that hold the key; nothing if a part of the key is not stored."""
+        """The names of the key's properties; empty if any key column is not stored."""
         names = tuple(self.column(name).name for name in self.key)
         return names if all(names) else ()
 
@@ -113,5 +113,5 @@ class TableMapping:
 
 
 def key_space(space: str | None, label: str, key: Sequence[str]) -> str:
-    """The name of an id space. Unless one is given, each label and key has its own."""
+    """Return ``space``, or if it is None, a default id space name such as ``Person(id)``."""
     return f"{label}({', '.join(key)})" if space is None else space

@@ -1,7 +1,8 @@
 """Heuristics on the names of tables and columns, independent of their spelling.
 
 ``CustomerID``, ``customer_id``, ``Customer No.`` and ``fk_customer`` all have the stem
-``("customer",)``, which is also what the tables ``customers`` and ``dbo.tblCustomer`` are about.
+``("customer",)``, which is also the *subject* (the normalized name) of the tables ``customers`` and
+``dbo.tblCustomer``.
 """
 
 from __future__ import annotations
@@ -86,7 +87,10 @@ def words(name: str) -> Words:
 
 
 def subjects(names: Sequence[str]) -> list[Words]:
-    """The subject of each table: its name's words without schema, dates and shared words."""
+    """Normalize table names to *subjects*: ``dbo.tblCustomers`` becomes ``("customer",)``.
+
+    This drops the schema, numbers such as dates, and affixes that nearly all the tables share.
+    """
     found = []
     for name in names:
         parts = words(name.rpartition(".")[2]) or words(name) or ("row",)
@@ -111,7 +115,7 @@ def _shared_word(subjects: Sequence[Words], place: int) -> str:
 
 
 def stem(column: str) -> Words:
-    """The words of a column's name, without those that only say that it is an id."""
+    """Split a column's name into words, and drop id markers such as "id", "key" and "no"."""
     parts = [word for word in words(column) if not word.isdigit()]
     if len(parts) > 1 and len(parts[0]) == 1:  # drop a one-letter prefix, as in c_custkey
         del parts[0]
@@ -153,7 +157,10 @@ def is_amount(column: str) -> bool:
 
 
 def is_pointer(column: str) -> bool:
-    """Whether a column's name clearly suggests a reference, which "code" or "number" do not."""
+    """Whether a column's name clearly suggests a foreign key, as "id" or "ref" does.
+
+    Weaker hints, such as "code" or "number", do not count.
+    """
     parts = words(column)
     has_word = bool({*parts[:1], *parts[-1:]} & {"id", "key", "fk", "ref", "uuid", "guid"})
     is_fused = is_id_like(column) and parts[-1].endswith(("id", "key"))

@@ -30,7 +30,7 @@ ID_TYPES: Final = ("string", "integer", "actual")
 
 @dataclass(frozen=True, slots=True)
 class NamedTable:
-    """A table with what ``--nodes`` or ``--relationships`` says of it, if either names it."""
+    """A table, with the kind and names that ``--nodes`` or ``--relationships`` gave it, if any."""
 
     table: Table
     kind: str = ""
@@ -39,7 +39,7 @@ class NamedTable:
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """An answer to a question: its meaning, and the flags that give it."""
+    """A possible answer to a ``Question``: its description, and the flags that select it."""
 
     meaning: str
     flags: tuple[tuple[str, str], ...]
@@ -50,7 +50,7 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A question to the user about something that the tables leave undecided."""
+    """A question to the user about an ambiguity in the tables."""
 
     text: str
     choices: tuple[Choice, ...]
@@ -134,7 +134,7 @@ class MappingOptions:
 
 
 def column_in(table: Table, text: str) -> str:
-    """The column of this table that ``COLUMN`` or ``TABLE.COLUMN`` names, or nothing."""
+    """Resolve ``COLUMN`` or ``TABLE.COLUMN`` to a column of ``table``, or "" if none matches."""
     names: Sequence[str] = [text]
     if text.lower().startswith(f"{table.name.lower()}."):
         names = [text[len(table.name) + 1 :], text]

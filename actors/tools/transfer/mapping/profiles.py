@@ -42,24 +42,26 @@ _SAMPLE_ROWS: Final = 1_000
 _MISFITS_SHOWN: Final = 3
 _VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
 _NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # the default name of a pandas Series, or a year
-# Matches codes in capitals, except the usual names of columns that hold such codes.
+# Matches upper-case codes, such as ``USD``, but not common column names, such as ``ID`` or ``ISO``.
 _CODE: Final = re.compile(r"(?!(ID|ISO|ICAO|SKU|CODE|CC|CCY|CUR|ST|SRC|DST)$)[A-Z][A-Z\d-]{1,11}")
 _MISSING: Final = hash(None)
 
 
 class TableProfile:
-    """A table's columns by their headers, with roles from headers and flags, and with types."""
+    """The roles, types and value statistics of a table's columns, keyed by column name."""
 
     def __init__(self, named: NamedTable, options: MappingOptions) -> None:
         self.table = table = named.table
         self.notes: list[str] = []
-        self.open: dict[str, Guessed] = {}  # columns that can be read in two ways
-        self.unstorable: dict[str, str] = {}  # columns that no property can hold, and why
-        self.dated: set[str] = set()  # columns of dates or moments
+        # Columns with an ambiguous decimal separator or date order.
+        self.open: dict[str, Guessed] = {}
+        # The columns that cannot be stored as properties, with the reason.
+        self.unstorable: dict[str, str] = {}
+        self.dated: set[str] = set()  # columns of dates or date-times
         self.has_footer = False
         self.unnamed = [n for n, c in zip(table.header, table.raw_header, strict=True) if not c]
         self.samples: dict[str, list[str]] = {name: [] for name in table.header}
-        self.is_whole = True  # whether the hashes are those of all rows
+        self.is_whole = True  # whether all rows were hashed
         self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
         self._shares: dict[tuple[str, ...], float] = {}
         self._is_read = False
@@ -128,7 +130,7 @@ class TableProfile:
         return {name: np.concatenate([empty, *some]) for name, some in self._pieces.items()}
 
     def values(self, *names: str) -> IntArray:
-        """The hashes of the different values in a column, or of their combinations in several."""
+        """Return the hashes of a column's distinct values, or of several columns' combinations."""
         mixed, filled = np.zeros(1, np.int64), np.ones(1, np.bool_)
         for name in names:
             mixed = mixed * 1_000_003 + self._hashes[name]
@@ -139,7 +141,7 @@ class TableProfile:
         return not (self._hashes[name] == _MISSING).any()
 
     def equal_share(self, name: str, other: str) -> float:
-        """The fraction of a column's values that equal those of another column in their row."""
+        """The fraction of the non-null cells of ``name`` that equal ``other`` in the same row."""
         cells = self._hashes[name]
         equal = (cells == self._hashes[other])[cells != _MISSING]
         return float(equal.mean()) if len(equal) else 0.0
@@ -212,7 +214,9 @@ class TableProfile:
         return [] if self.table.is_declared else list(self._guesses)
 
     def adopt_type(self, name: str, kind: str) -> None:
-        """Replace a column's guessed type by the one that its property has in the graph, if any."""
+        """Replace a column's guessed type with ``kind``, its type in the graph, unless that
+        is "".
+        """
         if kind and name in self._guesses and not self.table.is_declared:
             guess, column = self._guesses[name]
             self._set_type(name, guess.result_as(kind, column, self._settled))
@@ -339,7 +343,11 @@ def _signs_of_data(header: Sequence[str], block: TableBlock) -> Iterator[str]:
 
 
 def _looks_like_names(header: Sequence[str], block: TableBlock, unnamed: Container[str]) -> bool:
-    """Whether a first row is all words in capitals, or has a word above numbers or dates."""
+    """Whether the first row looks like column names.
+
+    It does if all its cells are upper case, or if one is text above a column of numbers, dates or
+    email addresses.
+    """
     if all(name.isupper() for name in header):
         return True
     for name, column in zip(header, block.columns, strict=True):

@@ -2,9 +2,9 @@
 
 Headers and flags decide first. The rest is inferred from column names and values.
 
-The steps are: the keys of all tables; the columns that refer to those keys; and which tables are
-relationships. The user's choices are never overruled. Where the evidence allows two graphs, the
-proposal has a question instead of a guess, and each answer to it is a flag.
+It first finds the keys of all tables, then the columns that refer to those keys, and then decides
+which tables hold relationships. The user's choices are never overruled. If the evidence is
+ambiguous, the proposal contains a question instead of a guess, and the user answers it with a flag.
 """
 
 from __future__ import annotations
@@ -97,7 +97,8 @@ def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
     flags |= {"column": options.column, "reference": options.reference, "extract": options.extract}
     for flag, text in ((flag, text) for flag, texts in flags.items() for text in texts):
         name = text.partition("=")[0].partition(",")[0]
-        # --id alone also names the property by which relationships find nodes of the graph.
+        # Together with --from, --id may name a key property of nodes in the graph, and not a
+        # column.
         is_free = not name or name.endswith(".none") or (flag == "id" and options.start)
         if tables and not is_free and not any(column_in(table, name) for table in tables):
             there = "; ".join(f"{t.origin} has {', '.join(t.header)}" for t in tables[:10])
@@ -111,7 +112,7 @@ def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
 
 
 def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
-    """The choices of what a table's rows are, each with the flags that select it."""
+    """Return the answers to "what are this table's rows?", each with the flags that select it."""
     choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
     if ends:
         flags = [("from", f"{table.name}.{ends[0]}"), ("to", f"{table.name}.{ends[1]}")]
@@ -224,7 +225,7 @@ class _Proposer:
         return [other for other in self._drafts if other.subject != draft.subject]
 
     def _flagged(self, draft: MappingDraft, texts: Sequence[str]) -> dict[str, str]:
-        """The columns of a table that flags name, each with what follows its equals sign."""
+        """Parse flag values ``COLUMN=VALUE`` into a dict, keeping only this table's columns."""
         pairs = (text.partition("=") for text in texts)
         found = ((column_in(draft.profile.table, name), value) for name, _, value in pairs)
         return {column: value for column, value in found if column}
@@ -263,7 +264,7 @@ class _Proposer:
             profile.adopt_type(name, self._types.type_of(owner, stored, of_nodes=of_nodes))
 
     def _adopt_referred_types(self, draft: MappingDraft) -> None:
-        """Give the columns of references the types that they have on the nodes referred to."""
+        """Give foreign key columns the types of the referenced properties in the graph."""
         if self._types is None or draft.profile.table.is_declared:
             return
         if draft.kind == RELATIONSHIPS:  # the kind may have been unknown in the first pass
@@ -353,7 +354,7 @@ class _Proposer:
             self._ask(draft, f"{clear[0]!r} repeats or is missing. Is it the key?", choices)
 
     def _numbered_within(self, draft: MappingDraft, name: str) -> bool:
-        """Whether a column only numbers the rows that belong together, as the lines of an order."""
+        """Whether a column is a counter within groups of rows, like the line number in an order."""
         share = draft.profile.distinct_share
         others = [one for one in draft.id_columns if one != name and names.is_id_like(one)]
         return share(name) < 0.7 and any(share(name, other) == 1 for other in others)
@@ -423,7 +424,9 @@ class _Proposer:
         return Evidence(draft.profile, column, draft.subject, self._graph)
 
     def _named_target(self, column: str, text: str) -> Reference:
-        """The reference that ``LABEL`` or ``LABEL.PROPERTY`` stands for."""
+        """Build a reference from ``column`` to the target ``text``: ``LABEL`` or
+        ``LABEL.PROPERTY``.
+        """
         label, _, key = text.partition(".")
         for target in sorted(self._targets, key=lambda target: not target.is_key):
             if target.label == label and key in ("", target.property):
@@ -467,7 +470,8 @@ class _Proposer:
             if target := verdict.target:
                 kind = names.reference_type(column, target.subject)
                 reference = target.reference(column, kind)
-                # A reference by name is redundant beside a reference by id.
+                # Skip a reference to a non-key column, such as a name, if the table also refers to
+                # that target by id.
                 if target.is_key or not self._has_id_of(draft, target):
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
             elif verdict.candidates:
@@ -484,7 +488,7 @@ class _Proposer:
         draft.references = {name: draft.references[name] for name in places}
 
     def _find_composite_references(self) -> None:
-        """Find the foreign keys of several columns that no database has declared."""
+        """Infer composite foreign keys for tables that have no declared foreign keys."""
         drafts = [d for d in self._drafts if not (d.kind == RELATIONSHIPS or d.profile.is_neo4j)]
         found = []
         for draft in drafts:
@@ -645,7 +649,7 @@ class _Proposer:
 
     @cached_property
     def _keys_of_spaces(self) -> dict[str | None, set[tuple[str, ...]]]:
-        """For each id space, the label and the key of each of its tables of nodes."""
+        """Map each id space to the (label, *key properties) tuples of its node tables."""
         found: dict[str | None, set[tuple[str, ...]]] = {}
         for draft in (draft for draft in self._drafts if draft.kind == NODES):
             key = (draft.profile.columns[name].name for name in draft.key)

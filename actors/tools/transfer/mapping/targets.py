@@ -1,4 +1,4 @@
-"""The nodes that a column can refer to, and the evidence that it does: its name and its values."""
+"""Decides which nodes a column refers to, based on the column's name and values."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ _GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), (
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Nodes that a column may refer to, by a property that identifies them.
+    """A possible target of a foreign key: the nodes of a label, and their identifying property.
 
-    They come from tables of this import, or from the graph.
+    The nodes come from tables of this import, or from the graph.
     """
 
     label: str
@@ -46,7 +46,7 @@ class Target:
         return Reference((column,), label, key, self.space, kind)
 
     def has_long_values(self) -> bool:
-        """Whether the target's ids are long, so that amounts hardly equal them by chance."""
+        """Whether the target's ids are long enough that other numbers rarely match by chance."""
         samples = [text for profile, name in self.columns for text in profile.samples[name]]
         return bool(samples) and all(len(text) > 3 for text in samples)
 
@@ -75,7 +75,11 @@ class GraphKeys:
         return found
 
     def targets(self, ids: Sequence[str]) -> list[Target]:
-        """The graph's keys: those with a constraint, else those in ``ids`` or named like an id."""
+        """Return a ``Target`` for each key property of the graph's labels.
+
+        A label's keys are its properties in ``ids``; failing that, those with a uniqueness
+        constraint; failing that, those named like an id.
+        """
         constrained = unique_keys(self._database) if self._database and self.properties else []
         found = []
         for label, properties in self.properties.items():
@@ -232,7 +236,7 @@ def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> TargetVer
 
 
 def judge_end(evidence: Evidence, targets: Sequence[Target]) -> TargetVerdict:
-    """Decide which nodes a column refers to that is known to be a relationship's end."""
+    """Decide which nodes a relationship's start or end column refers to."""
     keys = [target for target in targets if target.is_key]
     named = [target for target in keys if evidence.naming(target) >= 2]
     if len(named) == 1 and (evidence.share(named[0]) > 0 or not len(evidence.values)):

@@ -1,1 +1,1 @@
-"""Makes labels and relationship types equal to tables, by writing only the difference."""
+"""Synchronizes labels and relationship types with tables, writing only the differences."""
