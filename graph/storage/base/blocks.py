@@ -86,7 +86,7 @@ class Extent(Protocol):
 
 
 class PeekableExtent(ABC):
-    """An extent that can give a few bytes faster than it can verify its whole block."""
+    """A block location that allows small reads without verifying the whole block."""
 
     __slots__ = ()
 
@@ -99,7 +99,7 @@ class BlockSource(Protocol):
     """Locates stored blocks by name."""
 
     def find(self, name: bytes) -> Extent | None:
-        """The place of a block, or None if it is missing. Does not read the block."""
+        """Return a block's location, or None if the block is missing. Does not read the block."""
 
 
 class Store(Sink, BlockSource, Protocol):
@@ -107,12 +107,12 @@ class Store(Sink, BlockSource, Protocol):
 
 
 def block_name(data: bytes | memoryview) -> bytes:
-    """The name of the block with these contents."""
+    """Return the content hash that names a block."""
     return hashlib.sha256(data).digest()[:NAME_BYTES]
 
 
 def put(sink: Sink, data: bytes) -> bytes:
-    """Give a block to a sink that does not have it yet, and return its name."""
+    """Write a block to ``sink`` unless it is already there, and return the block's name."""
     name = block_name(data)
     if not sink.keep(name):
         sink.put(name, data)
@@ -122,7 +122,7 @@ def put(sink: Sink, data: bytes) -> bytes:
 
 
 def _found(source: BlockSource, name: bytes) -> Extent:
-    """The place of a block that must be there. Raises ``CorruptionError``."""
+    """Return the location of a required block. Raises ``CorruptionError`` if it is missing."""
     extent = source.find(name)
     if extent is None:
         raise CorruptionError(f"block {name.hex()} of the stored graph is missing")
@@ -191,9 +191,9 @@ class Shared(WeakValueDictionary[Hashable, Any]):
 
 
 class DirectoryWriter:
-    """A directory that is being written.
+    """Builds a directory block: a list of child blocks, and a description of numbers and bytes.
 
-    ``DirectoryReader`` gives its items back in the same order.
+    ``DirectoryReader`` returns the items in the order in which they were written.
     """
 
     __slots__ = ("_description", "directories", "leaves")
@@ -211,13 +211,13 @@ class DirectoryWriter:
         self._description += data
 
     def put(self, sink: Sink) -> bytes:
-        """Store the directory, whose blocks the sink has already, and return its name."""
+        """Write the directory block, and return its name. ``sink`` must have all its children."""
         counts = _COUNTS.pack(len(self.directories), len(self.leaves))
         return put(sink, b"".join([counts, *self.directories, *self.leaves, self._description]))
 
 
 class DirectoryReader:
-    """A directory that is being read. All methods raise ``CorruptionError``."""
+    """Parses a directory block item by item. Any method may raise ``CorruptionError``."""
 
     __slots__ = ("_block", "_data", "_position", "directories", "leaves", "shared", "source")
 
@@ -243,7 +243,7 @@ class DirectoryReader:
         return deque([listed[at : at + NAME_BYTES] for at in range(0, len(listed), NAME_BYTES)])
 
     def numbers(self, count: int) -> tuple[int, ...]:
-        """The next numbers of the description, none of which may be negative."""
+        """Read the next ``count`` integers. A negative one means that the block is malformed."""
         data = self._take(8 * count)
         numbers = struct.unpack(f"<{count}q", data)
         if count and min(numbers) < 0:
@@ -283,7 +283,7 @@ class DirectoryReader:
 
     @property
     def has_more(self) -> bool:
-        """Whether a part of the description has not been read."""
+        """Whether the directory's description has unread bytes."""
         return self._position < len(self._data)
 
     def malformed(self) -> CorruptionError:

@@ -17,11 +17,14 @@ __all__ = ["COPIES"]
 
 class Copy(Protocol):
     def drop(self) -> None:
-        """Let go of the derived arrays. Any thread may call this at any time."""
+        """Evict the cached arrays. Any thread may call this at any time."""
 
 
 class Copies:
-    """Counts the bytes of copies, without keeping their owners alive. Thread-safe."""
+    """Enforces a memory limit on cached arrays by evicting the oldest first. Thread-safe.
+
+    It holds only weak references to the objects that own the arrays.
+    """
 
     def __init__(self, bytes_max: int) -> None:
         self.bytes_max = bytes_max
@@ -40,7 +43,7 @@ class Copies:
         return size_bytes <= self.bytes_max and SPARE_MEMORY.has_room(size_bytes + passing_bytes)
 
     def add(self, owner: Copy, size_bytes: int) -> None:
-        """Count a copy that ``owner`` has made, and drop older ones to make room for it."""
+        """Account for arrays that ``owner`` has cached, and evict older ones to make room."""
         with self._lock:
             self._shrink(self.bytes_max - size_bytes)
             key = weakref.ref(owner, self._ended.append)

@@ -1,9 +1,9 @@
 """Set operations on arrays of ids, by sorting.
 
-``numpy.unique`` puts plain integers into a hash table since NumPy 2.3, and holds the interpreter
-lock meanwhile: four million ids take 4.6 s, in pieces of half a second in which no other thread
-runs, so that a server that applies a large transaction falls silent and is voted out. Sorting them
-takes 0.1 s and lets the other threads run.
+Since NumPy 2.3, ``numpy.unique`` uses a hash table for integers, and holds the interpreter lock
+while it does. Four million ids take 4.6 s, and block other threads for half a second at a time. A
+server that applies a large transaction would miss heartbeats and lose its leadership. Sorting the
+same ids takes 0.1 s and lets other threads run.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Dictionaries whose copies cost the same with ten keys as with ten thousand.
+"""Copy-on-write dictionaries, whose cost of copying does not grow with their size.
 
-A small dictionary is copied, and stays a plain one, which is the fastest to read. The copies of a
-large one share it, and each keeps its few changes on top. When the changes become many, they are
-folded into a new shared dictionary.
+A small dictionary is simply copied, because a plain ``dict`` is the fastest to read. The copies of
+a large dictionary share it, and each stores its own changes in an overlay. A full overlay is merged
+into a new shared dictionary.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def forked(mapping: MutableMapping[K, V]) -> MutableMapping[K, V]:
 
 
 class Layered(MutableMapping[K, V]):
-    """A shared dictionary with changes on top. Keys keep the order in which they were added."""
+    """A shared, read-only dictionary with an overlay of changes. Keys keep insertion order."""
 
     __slots__ = ("_changes", "_count", "_shared")
 

@@ -54,7 +54,10 @@ _FALSE: Key = ("boolean", False)
 
 
 def key_of(value: Any) -> Key | None:
-    """The key of a property value; None if it equals nothing: null, NaN, or a list with those."""
+    """Return a hashable key for a property value, such that equal values have equal keys.
+
+    Returns None for a value that equals nothing: null, NaN, or a list or map that contains one.
+    """
     kind = type(value)
     if kind is str or kind is int:
         return value  # type: ignore[no-any-return]

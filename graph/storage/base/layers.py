@@ -1,9 +1,9 @@
 """A dictionary that grows without pauses.
 
-A Python dictionary of millions of keys takes half a second and more to grow, and no other thread of
-the process runs meanwhile: a server falls silent because one more string was new. ``Layers`` is a
-sequence of dictionaries of bounded size. Each key is in one of them; inserts go to the newest, and
-lookups try the newest first. Bulk operations work in batches, between which other threads run.
+Resizing a Python dictionary with millions of keys takes half a second or more, and blocks all other
+threads. A single insert could thus stall a server. ``Layers`` is a sequence of dictionaries of
+bounded size. Each key is in one of them; inserts go to the newest, and lookups try the newest
+first. Bulk operations work in batches, between which other threads run.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ class Layers(Generic[K, V]):
         return found
 
     def items(self) -> Iterator[tuple[K, V]]:
-        """All keys with their values, in no order to rely on."""
+        """Yield all (key, value) pairs, in unspecified order."""
         for layer in self._layers:
             yield from layer.items()
 

@@ -1,4 +1,4 @@
-"""Nested property values: their size in memory, and the paths by which indexes refer into them.
+"""Helpers for nested property values: memory estimates, and index paths like ``address.city``.
 
 A property value is *nested* if Neo4j could not store it: a map, or a list with maps, lists, nulls
 or members of several types. It is stored as plain dictionaries and lists, which nobody changes
@@ -41,12 +41,12 @@ _STRUCTURE_BYTES = 400
 
 
 def joined_path(keys: Iterable[str]) -> str:
-    """Join keys into the string by which an index names a path. No key may be a path itself."""
+    """Encode a sequence of keys as one index path string. No key may be a path itself."""
     return _SEPARATOR.join(keys)
 
 
 def path_keys(name: str) -> list[str]:
-    """The keys of a path; only the name itself if it is a plain property key."""
+    """Split an index path into its keys. A plain property key gives a list of one."""
     return name.split(_SEPARATOR)
 
 
@@ -55,7 +55,10 @@ def is_path(name: str) -> bool:
 
 
 def top_keys_of(names: tuple[str, ...]) -> tuple[str, ...]:
-    """The property key with which each path begins; the same tuple if it has no path."""
+    """Return the first key of each path, such as ``address`` for ``address.city``.
+
+    If ``names`` has only plain keys, the same tuple is returned.
+    """
     return tuple([path_keys(name)[0] for name in names]) if any(map(is_path, names)) else names
 
 
@@ -77,12 +80,12 @@ def _value_at(value: Any, keys: Sequence[str]) -> Any:
 
 
 def values_at(paths: Sequence[str], values: Sequence[Any]) -> list[Any]:
-    """The value at each path, given the value of the property that the path begins with."""
+    """Extract the nested value at each path from that path's top-level property value."""
     return [_value_at(v, path_keys(path)[1:]) for path, v in zip(paths, values, strict=True)]
 
 
 def column_at(path: str, column: Vector) -> Vector:
-    """The value at a path in each row, given the column of the property that it begins with."""
+    """Extract the nested value at ``path`` from each row of the top-level property's column."""
     keys = path_keys(path)[1:]
     return Vector.from_values([_value_at(v, keys) for v in column.to_list()]) if keys else column
 

@@ -23,7 +23,7 @@ _MULTIPLIER = 0x9E3779B1
 
 
 class Numbering:
-    """Maps each of ``ids`` to its position. They are distinct, ascending and fewer than 2^31."""
+    """Maps each id to its index in ``ids``, a sorted array of fewer than 2^31 distinct ids."""
 
     __slots__ = ("_hash_bits", "_ids", "_origin", "_table")
 

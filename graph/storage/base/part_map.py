@@ -22,7 +22,7 @@ _NO_PAGE: dict[int, Any] = {}
 
 
 def forked_parts(parts: dict[int, T] | PartMap[T]) -> dict[int, T] | PartMap[T]:
-    """A copy of ``parts`` to write to. Either may be changed afterwards."""
+    """Return an independent copy of the map ``parts``. A large map is copied on write, by page."""
     if type(parts) is PartMap:
         return parts.fork()
     plain = parts.copy()

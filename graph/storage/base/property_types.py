@@ -1,7 +1,8 @@
-"""Types that a constraint can demand of a property, as text: ``INTEGER``, ``FLOAT | INTEGER``.
+"""The types in property type constraints, as text such as ``INTEGER | FLOAT``.
 
-The text stands in the log and in snapshots, so it has one form: alternatives in the order of the
-table below, joined by `` | ``; lists as ``LIST<STRING NOT NULL>``, as Neo4j writes them.
+The text is stored in the log and in snapshots, so it has a canonical form. Alternatives follow the
+order of the table below, and are joined by `` | ``. Lists are written as in Neo4j:
+``LIST<STRING NOT NULL>``.
 """
 
 from __future__ import annotations
@@ -97,7 +98,7 @@ def type_of(value: Any) -> str:
 
 
 def shown_value(value: Any) -> str:
-    """A stored value as messages show it, much as Cypher writes it."""
+    """Format a stored value for a message, roughly as a Cypher literal."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, (Date, DateTime, Duration, Time)):

@@ -41,14 +41,14 @@ def sorted_in_pieces(items: Sequence[Item], key: Key = None) -> list[Item]:
 
 
 def ranks_in_pieces(items: Sequence[Any], key: Key = None, check: Check = lambda: None) -> IntArray:
-    """For each item, the number of distinct keys that are smaller than its own.
+    """Return each item's dense rank: the number of distinct keys that are smaller than its own.
 
-    The keys must be hashable and totally ordered. ``check`` is called between the pieces. It may
-    raise, or wait for the statement's next turn.
+    The keys must be hashable and totally ordered. ``check`` is called between batches. It may
+    raise, or block until the statement is scheduled again.
     """
     if len(items) <= _RUN_ITEMS:
         return _ranked(items if key is None else list(map(key, items)))[1]
-    runs: list[list[Any]] = []  # each has the distinct keys of its items, ascending
+    runs: list[list[Any]] = []  # the sorted, distinct keys of each batch of items
     places = []
     try:
         for start in range(0, len(items), _RUN_ITEMS):

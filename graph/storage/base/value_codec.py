@@ -114,7 +114,7 @@ _date_of = lru_cache(maxsize=1024)(Date.from_ordinal)
 
 
 def encode_value(value: Any) -> bytes:
-    """The bytes of one value."""
+    """Encode one property value."""
     out = bytearray()
     write_value(out, value)
     return bytes(out)
@@ -410,7 +410,7 @@ def _read_zone(
 
 
 def _pytz_variant(zone: Any, ordinal: int, ticks: int, offset_seconds: int) -> tzinfo:
-    """The object that ``pytz`` uses for a zone while it has the given offset."""
+    """Return the ``tzinfo`` instance that ``pytz`` uses for ``zone`` at the given UTC offset."""
     try:
         instant = datetime.fromordinal(max(ordinal, 1)) + timedelta(
             seconds=ticks // 1_000_000_000 - offset_seconds

@@ -145,7 +145,7 @@ class LoggedTransaction:
         }
 
     def _keys_of(self, node: Node) -> dict[str, Any]:
-        """A node's values of the properties in key constraints, by label."""
+        """Return the node's values for its key constraints, grouped by the constraints' labels."""
         found: dict[str, Any] = {}
         for entity, label, names in self._before.keys:
             if entity == NODE and label in node.labels:

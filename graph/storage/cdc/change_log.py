@@ -54,9 +54,9 @@ _LENGTH = struct.Struct("<I")
 
 
 class ChangeSegment:
-    """A compressed run of transactions from number ``first`` on, of ``size`` bytes unpacked.
+    """A compressed batch of ``count`` consecutive transactions, starting with number ``first``.
 
-    Its bytes are ``held`` in the heap, or else they are in ``block``.
+    ``size`` is the uncompressed size in bytes. The data is in memory (``held``) or in ``block``.
     """
 
     __slots__ = ("block", "count", "first", "held", "size")
@@ -111,8 +111,8 @@ class ChangeSegment:
 class LogSettings:
     """New settings for the change log, as an entry of the Raft log carries them.
 
-    ``following`` is the address of the database that this one is to follow. ``timeline`` is a
-    random number below 2**32, which names a new timeline if one begins.
+    ``following`` is the address of the source database if this one is to be its standby.
+    ``timeline`` is a random number below 2**32, which names a new timeline if one begins.
     """
 
     mode: str
@@ -174,7 +174,7 @@ class ChangeLog:
             return self
         if not write_set.projections:
             return self.appended(encoded)
-        # Omit projections: they do not change the graph, and a following database has its own.
+        # Omit projections: they do not change the graph, and a standby has its own.
         rest = replace(write_set, projections=())
         return self if rest.empty else self.appended(encode(rest))
 
@@ -202,8 +202,7 @@ class ChangeLog:
     def restored(self, copy: ChangeLog) -> ChangeLog:
         """Return the log after a restore from a backup whose change log was ``copy``.
 
-        A database that follows another one takes over the backup's log position along with its
-        graph.
+        A standby takes over the backup's log position along with its graph.
         """
         if self.following:
             return replace(copy, following=self.following, segments=(), newest=())
@@ -238,7 +237,8 @@ class ChangeLog:
         return self.timelines[place][0] - 1 <= number < ends
 
 
-# In a snapshot: first the log's position, then its segments, then its newest transactions.
+# The header of a segment in a snapshot. A snapshot stores the log's position first, then its
+# segments, then its newest transactions.
 
 _SEGMENT = struct.Struct("<QIQ")
 
@@ -255,9 +255,10 @@ def log_parts(log: ChangeLog) -> Iterator[bytes]:
 
 
 def with_part(log: ChangeLog, part: bytes) -> ChangeLog:
-    """Add the next part of a snapshot to a log. The first is added to ``ChangeLog()``.
+    """Rebuild a change log from a snapshot: add the next result of ``log_parts`` to ``log``.
 
-    Raises ``CorruptionError``, ``ValueError`` or ``struct.error``.
+    Begin with an empty ``ChangeLog()``. Raises ``CorruptionError``, ``ValueError`` or
+    ``struct.error``.
     """
     if log == ChangeLog():
         mode, following, number, timelines = decode_value(part)

@@ -47,7 +47,7 @@ class ChangeMetadata:
 
     @staticmethod
     def of(values: list[Any]) -> ChangeMetadata:
-        """Decode the metadata from a list of any format."""
+        """Decode the metadata from its list of values, in any format version."""
         user, server, mode, started, committed, flat, *later = values
         items = iter(flat)
         own = _nested(items) if later else dict(zip(items, items, strict=True))

@@ -61,7 +61,7 @@ class ChunkIndex:
         return numbers
 
     def position(self, slot: int) -> int:
-        """Return a slot's index in the concatenated chunks, padded by one cell at each end."""
+        """Return a slot's index in an array of all chunks with a padding cell at each end."""
         return (self.row(slot >> CHUNK_BITS) - 1 << CHUNK_BITS) + (slot & CHUNK_MASK) + 1
 
     def positions(self, slots: IntArray) -> IntArray:

@@ -106,7 +106,10 @@ _NO_EDITS: dict[int, Cells] = {}  # never written to
 
 
 class Epoch:
-    """A token for one root between two forks, which marks the chunks it may write to."""
+    """An ownership token for copy on write. A root gets a new epoch whenever it is forked.
+
+    The root may modify in place only the data that carries its current epoch.
+    """
 
     __slots__ = ()
 
@@ -133,7 +136,7 @@ class StoredChunk(NamedTuple):
 
 
 def pieces(ids: IntArray) -> list[Piece]:
-    """Cut ``ids`` (any order, not empty) by chunk. A contiguous range gives slices."""
+    """Group the non-empty, possibly unsorted ``ids`` by chunk. Consecutive ids give slices."""
     count = len(ids)
     first = ids.item(0)
     if count == 1:
@@ -282,7 +285,7 @@ class CellChunk:
 
     @staticmethod
     def unread(stored: StoredChunk) -> CellChunk:
-        """A stored chunk whose block has not been looked at."""
+        """Create a lazily loaded chunk, whose block is read on first use."""
         chunk = CellChunk(None, ())
         chunk.stored, chunk.origin, chunk.extent = stored, stored, stored.base.extent
         chunk.is_read = False
@@ -347,7 +350,7 @@ class CellChunk:
         return self.common
 
     def layers(self) -> tuple[dict[int, Cells], Arrays]:
-        """The chunk's edits, and the arrays that they apply to."""
+        """Return the chunk's pending edits, and its base arrays without those edits."""
         if not self.is_read:
             self.load()
         return self.edits, self._arrays
@@ -366,7 +369,7 @@ class CellChunk:
         return tuple([np.frombuffer(bytearray(array.data), array.dtype) for array in self._arrays])
 
     def edited(self, epoch: Epoch, offset: int, cells: Cells) -> CellChunk:
-        """A chunk that differs from this one at one offset, and borrows its arrays."""
+        """Return a copy with ``cells`` at ``offset``. It shares the arrays, and stores an edit."""
         twin = CellChunk.__new__(CellChunk)
         twin.edits = edits = self.edits.copy()
         edits[offset] = cells
@@ -389,7 +392,7 @@ _loading = threading.Lock()
 
 
 class _Zeros:
-    """The extent of the all-zero base block, which is never actually stored."""
+    """A virtual location for the all-zero block, which is never actually stored."""
 
     moved = False
     _data = np.zeros(3 * CHUNK_IDS, dtype=np.int64).view(np.uint8).data.toreadonly()
@@ -407,7 +410,7 @@ def patch_dtype(layout: Layout) -> np.dtype[Any]:
 
 
 def encoded_patch(offsets: IntArray, cells: Arrays, layout: Layout) -> bytes:
-    """Encode the cells at some offsets, which come as one array for each field."""
+    """Encode a patch: the changed ``offsets`` of a chunk, and their values in each field."""
     rows = np.empty(len(offsets), patch_dtype(layout))
     for place, values in enumerate([offsets, *cells]):
         rows[f"f{place}"] = values
@@ -457,9 +460,10 @@ def _enter(edits: dict[int, Cells], views: tuple[Any, ...]) -> None:
 
 
 class _Flat:
-    """All chunks end to end, with one empty cell before and one after for ids out of range.
+    """The *flat form* of a chunked array: all chunks concatenated, for fast bulk reads.
 
-    A stored array has ``pages`` in place of ``arrays``.
+    An empty cell at each end serves out-of-range ids. If the chunks are stored in blocks, the page
+    table ``pages`` is used instead of ``arrays``.
     """
 
     __slots__ = ("arrays", "chunks", "dirty", "dirty_any", "index", "pages")
@@ -477,7 +481,7 @@ class _Flat:
         self.pages = pages
         self.index = index
         self.chunks = chunks  # the number of chunks when the flat form was built
-        self.dirty = dirty  # for each row of ``index``: whether to read the chunk itself instead
+        self.dirty = dirty  # marks the rows of ``index`` whose chunk must be read directly
         self.dirty_any = dirty_any
 
     def copy(self) -> _Flat:
@@ -537,7 +541,7 @@ class Chunked:
         return order
 
     def __contains__(self, owner: int) -> bool:
-        """Whether an id has cells here. Returns its first cell, which is zero for an absent id."""
+        """Whether an id is present. The result is its first cell, which is zero if it is absent."""
         if owner < self.packing.stop:
             owner = self.packing.slot(owner)
         chunk = self.chunks.get(owner >> CHUNK_BITS)
@@ -649,9 +653,10 @@ class Chunked:
         return out
 
     def span(self, ids: IntArray, fields: slice = _ALL_FIELDS) -> Arrays | None:
-        """Views of the cells at ``ids``, if they lie side by side in the flat form.
+        """Return the cells at ``ids`` as views of the flat form, without copying them.
 
-        The arrays must not be written to.
+        Returns None if that is not possible, for example because the ids are not consecutive. The
+        arrays must not be written to.
         """
         flat = self._flat
         if flat is None or flat.pages is not None or flat.dirty_any or len(ids) < _NEAR_MIN:
@@ -680,7 +685,7 @@ class Chunked:
         return tuple([array.take(offsets) for array in joined])
 
     def _joined(self, first: int, stop: int, fields: slice) -> Arrays:
-        """Copy the cells from ``first`` to before ``stop``."""
+        """Copy the cells in ``range(first, stop)`` into one array for each field."""
         parts, edited = [], []
         for number in range(first >> CHUNK_BITS, ((stop - 1) >> CHUNK_BITS) + 1):
             edits, arrays = (self.chunks.get(number) or _empty_chunk(self.layout)).layers()
@@ -775,7 +780,7 @@ class Chunked:
         self._flat = _Flat(index, arrays, np.zeros(index.count + 2, np.bool_), False, len(order))
 
     def _make_pages(self, order: list[int]) -> None:
-        """Make a page table the flat form. Chunks that are left unread count as dirty."""
+        """Build a page table for bulk reads. Chunks that stay unloaded are marked as dirty."""
         chunks = self.chunks.copy()
         unread = [number for number in order if not chunks[number].is_read]
         index = ChunkIndex(order, PAGES_SPARSENESS_MAX)
@@ -792,7 +797,7 @@ class Chunked:
         self._flat = _Flat(index, (), dirty, len(chunks) < len(order), len(order), pages)
 
     def exchange(self, chunks: dict[int, CellChunk]) -> None:
-        """Replace some chunks by stored ones of equal contents, and let go of the old arrays."""
+        """Replace chunks by equal ones that are backed by blocks, and release the old arrays."""
         flat, self._flat = self._flat, None
         self.is_stored = True
         self.chunks.update(chunks)

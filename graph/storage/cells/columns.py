@@ -1,4 +1,7 @@
-"""Property columns: the cells of one key (``cells/tagged_cells.py``), in arrays by id."""
+"""Property columns: all values of one key, as tagged cells in arrays indexed by id.
+
+See ``cells/tagged_cells.py`` for the form of a cell.
+"""
 
 from __future__ import annotations
 
@@ -139,9 +142,10 @@ class Column(Chunked, TaggedCells):
         return codes
 
     def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
-        """Count the distinct values of a bitmap's members, in order of first appearance.
+        """Group the nodes in the bitmap ``members`` by their value, and count each group.
 
-        Returns the values and their counts, or None if the column is not dictionary-encoded.
+        Returns the values, in order of first appearance, and their counts. Returns None if the
+        column is not dictionary-encoded.
         """
         codes = self._value_codes()
         if codes is None:
@@ -175,9 +179,10 @@ class Column(Chunked, TaggedCells):
         return heap_matrix(self.heap, cells, checksums) if (tags == OBJECT).all() else None
 
     def holders(self, value: int | str) -> Iterator[IntArray] | None:
-        """Yield the ids whose value equals ``value``, ascending, in an array per chunk.
+        """Yield the sorted ids whose value equals ``value``, one array per chunk.
 
-        Returns ``None`` if comparing cells is not enough, since a float may equal an integer.
+        Returns None if comparing raw cells is not enough, for example because a float in the column
+        may equal an integer ``value``.
         """
         cell = self.heap.codes.get(value) if type(value) is str else value
         if self.heap.retired:

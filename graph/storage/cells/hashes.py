@@ -56,7 +56,7 @@ def entries_of(values: list[Any], first: int) -> Entries:
 
 
 class HashRun:
-    """The sorted entries of the strings with numbers from ``start`` to before ``stop``.
+    """A sorted run of (hash, heap number) entries, for the strings in ``range(start, stop)``.
 
     ``lasts`` has the hash of the last entry of each block.
     """
@@ -68,7 +68,7 @@ class HashRun:
         self._views: list[tuple[memoryview, Extent | None] | None] = [None] * len(blocks)
 
     def leave_old_places(self) -> None:
-        """Forget the views of blocks that have moved."""
+        """Drop the cached views of blocks that have moved to another location."""
         for place, (known, block) in enumerate(zip(self._views, self.blocks, strict=True)):
             if known is not None and known[1] is not block.extent:
                 self._views[place] = None
@@ -85,7 +85,7 @@ class HashRun:
         return known[0]
 
     def numbers(self, hashed: int) -> list[int]:
-        """The numbers of the strings with this hash."""
+        """Return the heap numbers of the strings whose hash is ``hashed``."""
         found: list[int] = []
         for place in range(bisect_left(self.lasts, hashed), len(self.lasts)):
             entries = self.view(place)
@@ -96,7 +96,7 @@ class HashRun:
         return found
 
     def next_entries(self, least: Entries) -> Entries:
-        """Return the first entry at or above each of the ascending ``least``, or 0 if none."""
+        """For each of the sorted bounds ``least``, return the first entry not below it, or 0."""
         found = np.zeros(len(least), dtype=np.uint64)
         ends = least.searchsorted(np.array(self.lasts, np.uint64) << np.uint64(32), "right")
         start = 0
@@ -111,10 +111,9 @@ class HashRun:
 
 
 class StoredCodes:
-    """The numbers of a stored heap's strings. One thread may add while others read.
+    """Maps the strings of a stored heap to their numbers. One thread may add while others read.
 
-    Args:
-        unhashed: the numbers that are in pages, but in no run.
+    ``unhashed`` is the range of numbers that are stored in pages, but not covered by a hash run.
     """
 
     __slots__ = ("_added", "_runs", "_unhashed", "_unhashed_codes", "_values", "add", "add_many")

@@ -52,7 +52,7 @@ ObjectArray = npt.NDArray[Any]
 
 
 class HeapBlocks(NamedTuple):
-    """The blocks of a heap: pages of its values from number 1 on, and the hashes of its strings."""
+    """The stored form of a heap: pages of values from number 1 on, and a hash index of strings."""
 
     pages: tuple[ValuePage, ...] = ()
     runs: tuple[HashRun, ...] = ()
@@ -69,10 +69,10 @@ class HeapBlocks(NamedTuple):
 
 
 class Heap:
-    """A column's strings and objects by number. It only grows, and number 0 is null.
+    """Append-only storage for a column's strings and objects. Cells refer to them by number.
 
-    ``written`` lists the blocks that the heap was last written to. ``adopted`` lists the blocks
-    from which it currently reads.
+    Number 0 is null. ``written`` lists the blocks that the heap was last written to. ``adopted``
+    lists the blocks from which it currently reads.
     """
 
     __slots__ = (
@@ -96,12 +96,12 @@ class Heap:
         self._lock = threading.Lock()
         self.codes: Layers[str | None, int] | StoredCodes = Layers()
         self.codes.add(None, 0)
-        # The values from number ``_first`` on.
+        # ``_objects`` holds the in-memory values, starting with the heap number ``_first``.
         self._first, self._objects = 0, np.full(64, None, dtype=object)
         self.values: ObjectArray | StoredValues = self._objects
         self.count = 1
         self._entered = 0  # a version counter, incremented after strings are added to ``codes``
-        self.packs = False  # whether some values are packed lists
+        self.packs = False  # whether any list of floats is stored as an ``array``
         self.has_large = False  # whether some of the values that are read from blocks are large
         self.size_bytes = 0  # an estimate
         self.retired = False  # ``codes`` was dropped, so equal strings may have two numbers
@@ -121,7 +121,7 @@ class Heap:
             self._entered += 1
 
     def filled(self) -> int:
-        """The number of values, without those that another thread is adding."""
+        """Return the number of values, after any concurrent append has finished."""
         with self._lock:
             return self.count
 
@@ -217,7 +217,7 @@ class Heap:
             return self._append(value)
 
     def add_rows(self, matrix: npt.NDArray[Any]) -> IntArray:
-        """Append the rows of a matrix as ``add`` appends lists of floats; return their numbers."""
+        """Append each row of a matrix as a list of floats, and return their heap numbers."""
         numbers = np.empty(len(matrix), np.int64)
         step = max(_PACKED_AT_ONCE // matrix.shape[1], 1)
         for start in range(0, len(matrix), step):

@@ -28,7 +28,7 @@ _ONLY_ROW = np.zeros(1, np.int64)
 
 
 def row_checksums(matrix: Array) -> IntArray:
-    """The CRC-32 of each row of a matrix, which also covers the type of its numbers."""
+    """Return the CRC-32 of each row of a matrix, seeded with the matrix's dtype."""
     seed = ord(matrix.dtype.char)
     return np.array([crc32(row, seed) for row in matrix], np.int64)
 

@@ -44,7 +44,10 @@ _UNKNOWN, _FALSE, _TRUE = range(3)
 
 @dataclass(frozen=True, slots=True)
 class HeapTexts(Dictionary):
-    """The strings of a heap. ``case`` is ``str.lower`` or ``str.upper`` if they are converted."""
+    """A heap as a string dictionary. ``case``, if given, converts each string that is read.
+
+    It is ``str.lower`` or ``str.upper``.
+    """
 
     heap: Heap
     case: Callable[[str], str] | None = None
@@ -77,7 +80,7 @@ class HeapTexts(Dictionary):
 
 
 class TextSearch:
-    """The outcomes of one of the ``TEXT_TESTS`` for the strings of a heap, during one statement.
+    """Evaluates a predicate such as CONTAINS on a heap's strings, cached for one statement.
 
     A page is searched as a whole once that is cheaper than decoding the strings requested from it
     so far. So a few rows never pay for a page, and no string is tested twice.
@@ -153,7 +156,10 @@ class TextSearch:
 
 
 def _passing(operator: str, offsets: IntArray, data: Bytes, wanted: bytes) -> IntArray:
-    """The places of the values that pass a test. Each string is followed by a zero byte."""
+    """Return the indexes of the strings in a page for which ``string <operator> wanted`` holds.
+
+    In ``data``, each string is followed by a zero byte.
+    """
     starts, ends = offsets[:-1], offsets[1:] - 1
     if operator == "CONTAINS":
         positions = _occurrences(data, wanted)
@@ -167,7 +173,7 @@ def _passing(operator: str, offsets: IntArray, data: Bytes, wanted: bytes) -> In
 
 
 def _occurrences(data: Bytes, wanted: bytes) -> IntArray:
-    """All positions at which ``wanted`` begins."""
+    """Return all offsets in ``data`` at which the bytes ``wanted`` occur."""
     count = max(len(data) - len(wanted), 0)
     # Neighbouring letters tend to occur together, so the ends and the middle are compared first.
     places = dict.fromkeys((0, len(wanted) - 1, len(wanted) // 2, *range(len(wanted))))

@@ -27,7 +27,7 @@ _NO_MEMBERS = Bitmap(Epoch())  # no root has its epoch, so it is never written t
 
 
 class Labels(CellTable[Bitmap]):
-    """The nodes that have each label, by the label's catalog number."""
+    """Maps each label id to the set of nodes that have the label."""
 
     __slots__ = ()
 
@@ -68,7 +68,10 @@ class Labels(CellTable[Bitmap]):
         return tuple([texts[label] for label in dense if node in bitmaps[label]])
 
     def sets(self, ids: IntArray, texts: Sequence[str]) -> tuple[IntArray, list[tuple[str, ...]]]:
-        """Return the index of each node's label set, and the list of those sets."""
+        """Dictionary-encode the label sets of the nodes ``ids``.
+
+        Returns an index for each node, and the list of distinct label sets that it refers to.
+        """
         slots = self.packing.slots(ids)
         (dense, _), *others = self._dense_groups(slots)
         if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(slots), None):

@@ -39,10 +39,10 @@ _HASHED_BYTES = 48
 
 
 class Pack:
-    """The immutable, sorted list of the ``size`` ids left in the chunks ``first`` to ``last``.
+    """The sorted ids that survive in the chunks ``first`` to ``last``, compacted into one chunk.
 
-    The ids lie in the heap or in ``block``. A deleted entity keeps its slot until the next
-    repacking.
+    The ``size`` ids are immutable, and are held in memory or in ``block``. A deleted entity keeps
+    its slot until the next repacking.
     """
 
     __slots__ = ("__weakref__", "_extent", "_loaded", "block", "first", "last", "size")
@@ -74,7 +74,7 @@ class Pack:
 
     @property
     def ids(self) -> IntArray:
-        """The ids by their offsets. Raises ``CorruptionError`` if their block is damaged."""
+        """The id at each offset of the packed chunk. Raises ``CorruptionError`` if damaged."""
         return (self._loaded or self._load())[0]
 
     def slot(self, id: int) -> int:
@@ -104,12 +104,13 @@ class Pack:
 
 
 class Packing:
-    """An immutable set of packs with disjoint ranges. ``packs`` has them by their first chunk.
+    """Maps ids to storage slots, through an immutable set of packs with disjoint id ranges.
 
-    Ids from ``stop`` on are their own slots, so hot paths test that before they call ``slot``.
+    ``packs`` is keyed by each pack's first chunk number. For ids from ``stop`` on, the slot equals
+    the id, so hot paths test that before they call ``slot``.
 
-    Translating ids from many packs costs something for each pack. When readers have paid as much as
-    a hash table of all packed ids costs, that table is built and kept in the cache of copies.
+    A bulk translation has a fixed cost for each pack that it touches. Once the accumulated cost
+    equals that of building a hash table of all packed ids, that table is built and cached.
     """
 
     __slots__ = (
@@ -146,14 +147,14 @@ class Packing:
         self._hashed: tuple[Numbering, IntArray] | None = None
 
     def covering(self, id: int) -> Pack | None:
-        """The pack in whose range an id lies."""
+        """Return the pack whose id range contains ``id``, or None."""
         place = bisect_right(self._bounds, id)
         return self._ordered[place >> 1] if place & 1 else None
 
     def slot(self, id: int) -> int:
         """The slot of an id, or ``NO_SLOT``."""
         last_id, slot = self._last
-        if id != last_id:  # a statement often reads several things of one entity in a row
+        if id != last_id:  # a statement often accesses one entity several times in a row
             place = bisect_right(self._bounds, id)
             if not place & 1:
                 return id
@@ -228,7 +229,7 @@ class Packing:
         return ids
 
     def ids_in(self, number: int, offsets: IntArray) -> IntArray:
-        """The ids at some offsets of one chunk."""
+        """Translate offsets within the chunk ``number`` to ids."""
         pack = self.packs.get(number)
         return offsets + (number << CHUNK_BITS) if pack is None else pack.ids.take(offsets)
 
@@ -244,7 +245,9 @@ class Packing:
         return self.ids(slots), following
 
     def replaced(self, numbers: range, packs: Sequence[Pack]) -> Packing:
-        """A packing with ``packs`` in place of those that begin in a range of chunks."""
+        """Return a copy in which ``packs`` replace the packs that start in the chunks
+        ``numbers``.
+        """
         return Packing([*[pack for pack in self._ordered if pack.first not in numbers], *packs])
 
     def differences(self, other: Packing) -> set[int]:

@@ -45,7 +45,7 @@ def _zeros(dtype: np.dtype[Any], length: int) -> Array:
 
 
 def _buffer_of(array: Array) -> Any:
-    """The file or bytes that a stored chunk's array lies in; None for an array in the heap."""
+    """Return the mapped file or bytes behind a stored array; None for an in-memory array."""
     view: Any = array.base
     return view.obj if isinstance(view, memoryview) and view.readonly else None
 
@@ -82,7 +82,7 @@ def _windows(chunks: Mapping[int, Layers], bits: int) -> list[_Window]:
 
 
 class _Exceptions:
-    """The ascending ``ids`` whose cells were edited, so that their blocks are out of date."""
+    """The sorted ids whose cells have pending edits, which override the values in their blocks."""
 
     __slots__ = ("_filter", "_ids")
 
@@ -105,7 +105,7 @@ class _Exceptions:
 
 
 class CellPages:
-    """The cells of a chunked array, whose chunks have ``2 ** bits`` ids each."""
+    """A page table for bulk reads of a chunked array. Each chunk has ``2 ** bits`` ids."""
 
     __slots__ = ("_bits", "_edited", "_edits", "_fields", "_index", "_window_of")
 

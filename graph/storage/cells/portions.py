@@ -42,12 +42,12 @@ def sizes_of(heap: Heap, numbers: IntArray) -> IntArray:
 
 
 def portions(sizes: IntArray) -> list[slice]:
-    """Cut consecutive values of these sizes into portions. There is always at least one."""
+    """Split values with these ``sizes`` into slices of about ``PORTION_BYTES``, at least one."""
     cuts = np.flatnonzero(np.diff((sizes.cumsum() - sizes) // PORTION_BYTES)) + 1
     return [slice(*span) for span in pairwise([0, *cuts.tolist(), len(sizes)])]
 
 
 def peeked(heap: Heap, numbers: IntArray) -> Iterator[list[Any]]:
-    """Yield the values with these numbers, a portion at a time."""
+    """Yield the heap values ``numbers`` in batches of limited size, without caching them."""
     for part in portions(sizes_of(heap, numbers)) if len(numbers) else ():
         yield heap.peek(numbers[part]).tolist()

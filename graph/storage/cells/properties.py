@@ -43,7 +43,7 @@ _NO_VALUES = Column(Epoch())  # no root has its epoch, so it is never written to
 
 
 class Properties(CellTable[Column]):
-    """The values of entities by the catalog numbers of their keys."""
+    """The property values of all nodes or all relationships, indexed by property key id."""
 
     __slots__ = ()
 
@@ -72,7 +72,7 @@ class Properties(CellTable[Column]):
         return map(self.__getitem__, self.used())
 
     def heap_owners(self) -> list[TaggedCells]:
-        """The parts of the table that have a heap each."""
+        """Return the dense columns and the sparse cells, each of which has its own heap."""
         return [*self.arrays.values(), self.sparse]
 
     def trimmed(self, ids: IntArray, end: int | None) -> tuple[IntArray, int | None]:
@@ -136,7 +136,7 @@ class Properties(CellTable[Column]):
         return {text: values[text] for text in keys if text in values}
 
     def of_many(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
-        """The same as ``of_one`` for each of ``ids``."""
+        """Return the property map of each of ``ids``. ``texts`` maps key numbers to names."""
         ids = self.packing.slots(ids)
         decode = self.sparse.decode
         parts = [
@@ -158,7 +158,7 @@ class Properties(CellTable[Column]):
         return [dict(islice(items, stop - start)) for start, stop in spans]
 
     def texts(self, ids: IntArray, texts: Sequence[str]) -> Iterator[tuple[str, list[Any]]]:
-        """Yield each key of which ``ids`` may have strings or lists, with their values.
+        """Yield (key, values of ``ids``) for each property that may hold strings or lists.
 
         Embeddings in columns stay packed.
         """

@@ -28,7 +28,7 @@ TypeArray = npt.NDArray[np.int32]
 
 
 class RelationshipTable(Chunked):
-    """Cells: type id + 1 (0 if the relationship does not exist), source, target."""
+    """Stores (type id + 1, source, target) for each relationship id. A type of 0 means absent."""
 
     __slots__ = ("count",)
 
@@ -118,5 +118,8 @@ class RelationshipTable(Chunked):
     def scan(
         self, start: int, limit: int, type_id: int | None = None
     ) -> tuple[IntArray, int | None]:
-        """Return up to ``limit`` ids from ``start`` on, maybe of one type, and the next start."""
+        """Scan up to ``limit`` ids from ``start`` on, optionally of one type.
+
+        Also returns the start of the next scan, or None at the end.
+        """
         return scan_chunks(self, start, limit, None if type_id is None else type_id + 1)

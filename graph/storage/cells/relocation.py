@@ -73,7 +73,9 @@ class Relocation(NamedTuple):
             yield number, CellArrays.of(names, slots[rows] & CHUNK_MASK, some.tags, some.cells)
 
     def move(self, array: Chunked) -> None:
-        """Move the cells of an array that the caller owns."""
+        """Move the cells of ``array`` to their new slots, in place. The caller must own the
+        array.
+        """
         numbers = self.within(array.order())
         array.replace_chunks(numbers, dict(self.dense_chunks(array, numbers)))
 

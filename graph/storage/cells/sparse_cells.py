@@ -46,7 +46,7 @@ _LISTED_CHUNKS_PART = 4
 
 
 class CellList(NamedTuple):
-    """Cells of one name, with the ascending ids of their entities."""
+    """The cells of one key or label, sorted by the ids of their entities."""
 
     ids: IntArray
     tags: TagArray
@@ -65,9 +65,9 @@ def _joined(parts: list[CellList]) -> CellList:
 
 
 class SparseCells(TaggedCells):
-    """Cells by entity and name, copied on write by chunk.
+    """Stores the cells of rare keys or labels (*names*). Each chunk is copied on write.
 
-    ``totals`` has the number of cells of each name, in pages.
+    ``totals`` counts the cells of each name, in pages of ``PAGE_NAMES`` counters.
     """
 
     def __init__(self, epoch: Epoch) -> None:
@@ -77,7 +77,7 @@ class SparseCells(TaggedCells):
         self.chunks: dict[int, SparseChunk] | PartMap[SparseChunk] = {}
         self.totals: dict[int, array[int]] = {}
         self._own_pages: set[int] = set()
-        # By name: the cached list of cells, and the chunks for which it is stale.
+        # Maps a key or label id to (cached list of its cells, chunks for which that list is stale).
         self._lists: dict[int, tuple[CellList, frozenset[int]]] = {}
 
     def copy(self, epoch: Epoch) -> SparseCells:
@@ -90,12 +90,12 @@ class SparseCells(TaggedCells):
     # reads
 
     def total(self, name: int) -> int:
-        """The number of cells of one name."""
+        """The number of sparse cells of the key or label with the id ``name``."""
         page = self.totals.get(name >> _PAGE_BITS)
         return 0 if page is None else page[name % PAGE_NAMES]
 
     def all_totals(self) -> tuple[IntArray, IntArray]:
-        """The names that have cells, ascending, and how many each has."""
+        """Return the sorted ids of the keys or labels in use, and the cell count of each."""
         totals = np.zeros((max(self.totals, default=-1) + 1, PAGE_NAMES), dtype=np.int64)
         for number, page in self.totals.items():
             totals[number] = page
@@ -107,7 +107,7 @@ class SparseCells(TaggedCells):
         return NO_CELL if chunk is None else chunk.cell(owner & CHUNK_MASK, name)
 
     def row(self, owner: int) -> dict[int, Cell]:
-        """The cells of one entity by name, in any order."""
+        """Return one entity's sparse cells, as an unordered map from key or label id to cell."""
         chunk = self.chunks.get(owner >> CHUNK_BITS)
         return {} if chunk is None else chunk.row(owner & CHUNK_MASK)
 
@@ -153,7 +153,7 @@ class SparseCells(TaggedCells):
         return tags, cells
 
     def in_chunks(self, name: int, numbers: Iterable[int]) -> CellList:
-        """The cells of one name in some chunks, whose numbers ascend."""
+        """Return the cells of the key or label ``name`` in the sorted chunks ``numbers``."""
         parts, left = [], self.total(name)
         for number in numbers:
             if not left:
@@ -166,7 +166,7 @@ class SparseCells(TaggedCells):
         return _joined(parts)
 
     def listed(self, name: int) -> CellList:
-        """All cells of one name. The arrays must not be written to."""
+        """Return all cells of the key or label ``name``. The result is cached: do not modify it."""
         found, stale = self._lists.get(name, (None, ()))
         if found is None:
             found = self.in_chunks(name, sorted(self.chunks))
@@ -253,7 +253,7 @@ class SparseCells(TaggedCells):
             del self.chunks[number]
 
     def _count(self, number: int, cells: CellArrays, sign: int) -> None:
-        """Account for cells that a chunk has gained (1) or lost (-1)."""
+        """Update the counters after a chunk has gained (``sign`` 1) or lost (-1) ``cells``."""
         if not cells.size:
             return
         by_tag = np.bincount(cells.tags, minlength=TAGS).tolist()
@@ -265,7 +265,7 @@ class SparseCells(TaggedCells):
             self._note(name, number, sign * count)
 
     def _note(self, name: int, number: int, added: int) -> None:
-        """Account for a write to a name's cells in one chunk."""
+        """Adjust a key's or label's cell count, and mark the chunk as stale in its cached list."""
         if added:
             page = name >> _PAGE_BITS
             if page not in self._own_pages:

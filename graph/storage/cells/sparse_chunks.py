@@ -1,4 +1,4 @@
-"""The cells of all rare names in one chunk of 4,096 ids, ordered by entity.
+"""The cells of all rare keys or labels in one chunk of 4,096 ids, ordered by entity.
 
 A *name* is the catalog number of a key or a label. A cell's *place* is its entity's offset in the
 chunk and then its name, in one number. ``SparseRows`` has the places in ascending order, so the
@@ -37,12 +37,15 @@ assert CATALOG_NAMES_MAX <= _NAME_MASK
 _EDITS_MIN = 64
 _CELLS_PER_EDIT = 128
 
-Cell = tuple[int, int]  # a tag and its eight bytes
+Cell = tuple[int, int]  # (type tag, 64-bit payload)
 NO_CELL: Cell = (NULL, 0)
 
 
 class CellArrays(NamedTuple):
-    """Cells of one chunk, sorted by their distinct ``places`` (entity offset, then name)."""
+    """The sparse cells of one chunk, as parallel arrays sorted by ``places``.
+
+    A *place* is a unique integer that combines an entity's offset and a key or label id.
+    """
 
     places: npt.NDArray[np.uint32]
     tags: TagArray
@@ -50,7 +53,10 @@ class CellArrays(NamedTuple):
 
     @staticmethod
     def of(name: int | IntArray, offsets: IntArray, tags: TagArray, cells: IntArray) -> CellArrays:
-        """Sort distinct cells into arrays. ``name`` is one name for all, or one for each cell."""
+        """Build sorted arrays from distinct cells.
+
+        ``name`` is one key or label id for all cells, or an array with one for each.
+        """
         places = (offsets << _NAME_BITS | name).astype(np.uint32)
         return CellArrays(places, tags, cells).take(places.argsort())
 
@@ -129,9 +135,9 @@ def _arrays_of(cells: list[tuple[int, int, int]]) -> CellArrays:
 
 
 class SparseRows:
-    """``size`` cells that never change, in the heap or in ``block``.
+    """The immutable part of a sparse chunk: ``size`` cells, held in memory or in ``block``.
 
-    ``extent`` is where they lie if they are not in the heap.
+    ``extent`` is the block's location, if the cells are read from there.
     """
 
     __slots__ = ("__weakref__", "_loaded", "block", "extent", "size")
@@ -144,7 +150,7 @@ class SparseRows:
 
     @staticmethod
     def in_block(block: Block, size: int) -> SparseRows:
-        """Rows whose block has not been read."""
+        """Create rows that are loaded from ``block`` on first use."""
         rows = SparseRows(NO_ROWS.load()[0])
         rows.block, rows.extent, rows.size, rows._loaded = block, block.extent, size, None
         return rows
@@ -161,7 +167,7 @@ class SparseRows:
         return loaded
 
     def adopt(self, source: BlockSource) -> None:
-        """Read the cells from their block from now on, if ``source`` has that."""
+        """Switch to reading the cells from their stored block, if ``source`` has that block."""
         block = self.block
         if block is not None and block.locate(source) and self.extent is not block.extent:
             self.extent, self._loaded = block.extent, None
@@ -171,7 +177,7 @@ NO_ROWS = SparseRows(_arrays_of([]))
 
 
 class SparseChunk:
-    """Rows, and the edits that have not been folded into them. Only ``epoch`` may write.
+    """One chunk of sparse cells: immutable ``rows`` plus pending edits. Only ``epoch`` may write.
 
     ``size`` is the number of non-null cells. ``counts`` is a cache, as in ``CellChunk``. While an
     opened chunk is unchanged, ``stored`` has the patch and the heap that it was opened with.
@@ -194,7 +200,8 @@ class SparseChunk:
 
     def __init__(self, epoch: Epoch | None, rows: SparseRows) -> None:
         self.epoch, self.rows, self.size = epoch, rows, rows.size
-        # Edits by offset and name. Copies share the inner dictionaries, so writes replace them.
+        # Maps an entity offset, then a key or label id, to the edited cell. Copies of the chunk
+        # share the inner dictionaries, so a write replaces them instead of modifying them.
         self._edits: dict[int, dict[int, Cell]] = {}
         self.edit_count = 0
         self.counts: Any = None
@@ -219,11 +226,11 @@ class SparseChunk:
 
     @property
     def edits_max(self) -> int:
-        """The number of edits at which they are folded into the rows."""
+        """The number of pending edits that triggers a merge into ``rows``."""
         return _EDITS_MIN + self.rows.size // _CELLS_PER_EDIT
 
     def cell(self, offset: int, name: int) -> Cell:
-        """One cell, which is ``NO_CELL`` if the entity does not have the name."""
+        """Return an entity's cell for the key or label ``name``, or ``NO_CELL`` if it has none."""
         edited = self._edits.get(offset)
         if edited is not None and name in edited:
             return edited[name]
@@ -233,7 +240,7 @@ class SparseChunk:
         return (tags[at], cells[at]) if at < len(places) and places[at] == place else NO_CELL
 
     def row(self, offset: int) -> dict[int, Cell]:
-        """The cells of one entity by name, in any order."""
+        """Return one entity's cells, as an unordered map from key or label id to cell."""
         places, tags, cells = self.rows.load()[1]
         row: dict[int, Cell] = {}
         for at in range(bisect_left(places, offset << _NAME_BITS), len(places)):
@@ -245,7 +252,7 @@ class SparseChunk:
         return {name: cell for name, cell in (row | edited).items() if cell[0]}
 
     def edits(self, offsets: Iterable[int] | None = None) -> CellArrays:
-        """The edits of all entities, or of some. A null stands for a removed cell."""
+        """Return the pending edits at ``offsets`` (None: all). A null means a removed cell."""
         edited = self._edits.keys() if offsets is None else self._edits.keys() & offsets
         return _arrays_of(
             [
@@ -261,13 +268,13 @@ class SparseChunk:
         return arrays.changed(self.edits()) if self._edits else arrays
 
     def of_entities(self, offsets: IntArray) -> CellArrays:
-        """The cells at distinct offsets, which ascend."""
+        """Return all cells of the entities at the sorted, distinct ``offsets``."""
         arrays, edits = self.rows.load()[0], self.edits(offsets.tolist())
         found = arrays.take(arrays.spans(offsets)[0])
         return found.changed(edits) if edits.size else found
 
     def of_name(self, name: int) -> CellArrays:
-        """The cells of one name."""
+        """Return all cells of the key or label ``name``, with the edits applied."""
         arrays = self.rows.load()[0]
         found = arrays.take((arrays.names == name).nonzero()[0])
         edited = [

@@ -124,7 +124,7 @@ def _encoded(value: Any) -> tuple[int, bytes]:
 
 
 class ValuePage:
-    """The ``count`` values from number ``first`` on, in a block of ``size`` bytes."""
+    """A stored page of ``count`` heap values, starting at number ``first``, in ``size`` bytes."""
 
     __slots__ = (
         "__weakref__",
@@ -150,7 +150,7 @@ class ValuePage:
         self._typecode: str | None = None
 
     def leave_old_place(self) -> None:
-        """Forget the views of the block if it has moved."""
+        """Drop the cached views of the block if it has moved to another location."""
         if self._extent is not self.block.extent:
             self._extent = self._views = None
 
@@ -211,7 +211,7 @@ class ValuePage:
         return bytes(4) + ends.tobytes() + new_kinds.tobytes() + encode_value(None).join(kept)
 
     def value_bytes(self) -> tuple[IntArray, npt.NDArray[np.uint8]]:
-        """The offset of each value and of the end, and the bytes of all values."""
+        """Return the start offset of each value plus the end offset, and the raw value bytes."""
         offsets, _, data = self._views or self._read()
         return np.asarray(offsets).astype(np.int64), np.asarray(data)
 
@@ -237,7 +237,7 @@ class ValuePage:
         return rows
 
     def peek(self, number: int) -> bytes | None:
-        """The unverified bytes of a value, assuming that all values have one size.
+        """Read one value's bytes without verifying the page, assuming equally long values.
 
         Returns None if the page is verified already, or is used so often that it should be.
         """
@@ -289,7 +289,7 @@ def _object_bytes(value: Any) -> int:
 
 
 class CacheShare:
-    """A context manager for the bytes that a memory-limited statement may still add to caches."""
+    """A context manager that limits how many bytes one statement may add to the value caches."""
 
     __slots__ = ("_token", "left_bytes")
 
@@ -313,8 +313,8 @@ class Decoded:
         self.bytes_max = 128 * 1024 * 1024
         self._caches: WeakSet[StoredValues] = WeakSet()
         self._held = 0  # an upper bound of the cached bytes: some caches may have been freed
-        self._refused = 0  # bytes that were decoded and not kept since the caches were cleared
-        self._counted = 0  # ``_refused`` when ``_held`` was last made exact
+        self._refused = 0  # bytes decoded but not cached since the caches were last cleared
+        self._counted = 0  # the value of ``_refused`` when ``_held`` was last recomputed
         self._lock = threading.Lock()
 
     @property
@@ -324,7 +324,11 @@ class Decoded:
             return sum([cache.cached_bytes for cache in self._caches])
 
     def admits(self, cache: StoredValues, size_bytes: int, decoded_bytes: int) -> bool:
-        """Whether a cache may grow by ``size_bytes``, after ``decoded_bytes`` were decoded."""
+        """Try to reserve ``size_bytes`` for ``cache``, and return whether that succeeded.
+
+        If the caches are full, ``decoded_bytes`` counts as refused. All caches are cleared once the
+        refused bytes exceed twice the limit.
+        """
         if (share := _share.get()) is not None:
             if share.left_bytes <= 0:
                 return False
@@ -382,7 +386,10 @@ class _Taken(NamedTuple):
         return _Taken(self.shifts, objects, known, self.used)
 
     def with_stretches(self, stretches: IntArray) -> _Taken:
-        """Return a copy with slots for more, ascending stretches. The arrays must have room."""
+        """Return a copy that also assigns slots to the sorted ``stretches`` (ranges of numbers).
+
+        The arrays must already be large enough.
+        """
         shifts = np.full(max(len(self.shifts), stretches.item(-1) + 2), _NO_PLACE)
         shifts[: len(self.shifts)] = self.shifts
         shifts[stretches] = self.used + ((np.arange(len(stretches)) - stretches) << _STRETCH_BITS)
@@ -494,7 +501,7 @@ class StoredValues(dict[int, Any]):
         return found if places is None else found[places]
 
     def _ascending(self, numbers: IntArray) -> ObjectArray:
-        """The values with distinct, ascending numbers."""
+        """Decode the values with the sorted, distinct heap ``numbers``, bypassing the caches."""
         pages, firsts, count, newest = self._parts
         listed = numbers.tolist()
         if listed and not 0 <= listed[0] <= listed[-1] < count + len(newest):

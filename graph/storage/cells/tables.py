@@ -67,7 +67,11 @@ Dense = TypeVar("Dense", Column, Bitmap)
 
 
 class CellTable(Generic[Dense]):
-    """Cells by entity and name, copied on write. ``arrays`` has no empty array."""
+    """A copy-on-write table that maps (entity, key or label) to a cell.
+
+    A *name* is the id of a key or label. ``arrays`` has the dense storage of frequent names, and
+    contains no empty array. ``sparse`` has all other cells.
+    """
 
     __slots__ = ("_dense", "_owns_dense", "arrays", "epoch", "has_many_names", "packing", "sparse")
 
@@ -87,24 +91,24 @@ class CellTable(Generic[Dense]):
         return twin
 
     def new_array(self, epoch: Epoch) -> Dense:
-        """An empty array of the table's kind."""
+        """Create an empty dense array: a column for properties, or a bitmap for labels."""
         raise NotImplementedError
 
     # reads
 
     def count(self, name: int) -> int:
-        """The number of entities that have a name."""
+        """The number of entities that have the key or label ``name``."""
         array = self.arrays.get(name)
         return self.sparse.total(name) + (0 if array is None else array.count)
 
     def used(self) -> list[int]:
-        """The names that some entity has, ascending."""
+        """Return the sorted ids of the keys or labels that at least one entity has."""
         # Earlier releases have stored chunks without any cell.
         dense: list[int] = [name for name, array in self.arrays.items() if array.count]
         return sorted({*dense, *self.sparse.all_totals()[0].tolist()})
 
     def dense_in(self, number: int) -> tuple[int, ...]:
-        """The names that are dense in a chunk, ascending."""
+        """Return the sorted ids of the keys or labels stored densely in the chunk ``number``."""
         return (self._dense or self._index_arrays()).by_chunk.get(number, ())
 
     def _index_arrays(self) -> _DenseNames:
@@ -136,7 +140,10 @@ class CellTable(Generic[Dense]):
         return [(some, np.concatenate(rows)) for some, rows in groups.items()]
 
     def held(self, ids: IntArray) -> tuple[IntArray, IntArray]:
-        """Return the row in ``ids`` and the name of every cell of these entities, in any order."""
+        """List the keys or labels of the entities ``ids``, in any order.
+
+        Returns two parallel arrays: indexes into ``ids``, and key or label ids.
+        """
         ids = self.packing.slots(ids)
         parts = [(_NO_IDS, _NO_IDS), *[part[:2] for part in self.sparse.rows(ids)]]
         for names, rows in self._dense_groups(ids):
@@ -148,7 +155,7 @@ class CellTable(Generic[Dense]):
         return all_rows, all_names
 
     def as_array(self, name: int) -> Dense:
-        """Return all cells of a name as one read-only dense array, as older formats store them."""
+        """Return a key's or label's cells as one read-only dense array, as older formats need."""
         array = self.arrays.get(name)
         if array is not None and not self.sparse.total(name):
             return array
@@ -190,7 +197,10 @@ class CellTable(Generic[Dense]):
     # writes (by the root that owns this table's epoch)
 
     def own_array(self, name: int) -> Dense:
-        """The array of a name for writing. Only the table may add or drop its chunks."""
+        """Return the dense array of a key or label for writing, creating or copying it if needed.
+
+        Only the table may add or drop the array's chunks.
+        """
         array = self.arrays.get(name)
         if array is None:
             array = self.arrays[name] = self.new_array(self.epoch)
@@ -199,7 +209,7 @@ class CellTable(Generic[Dense]):
         return array
 
     def array_to_load(self, name: int) -> Dense:
-        """Return a name's array for a loader that will add chunks to it directly."""
+        """Return a key's or label's dense array, for a loader that adds chunks to it directly."""
         self._dense = None
         return self.own_array(name)
 
@@ -277,7 +287,10 @@ class CellTable(Generic[Dense]):
         return had + self.own_array(name).write(parts, values, fresh=fresh)
 
     def write_cells(self, names: IntArray, ids: IntArray, values: Vector) -> None:
-        """Set cells of many names to non-null values. If a cell repeats, its last value wins."""
+        """Set the key or label ``names[i]`` of each entity ``ids[i]`` to ``values[i]``.
+
+        No value may be null. If a cell repeats, its last value wins.
+        """
         ids = self.packing.slots(ids)
         for number, rows, _, count in pieces(ids):
             every = np.arange(rows.start, rows.stop) if isinstance(rows, slice) else rows
@@ -375,10 +388,10 @@ class CellTable(Generic[Dense]):
                 self._move_to_arrays(number, self.dense_in(number))
                 self._promote(number)
 
-    # dense or sparse
+    # choosing between dense and sparse storage
 
     def _suits_array(self, name: int, number: int, count: int) -> bool:
-        """Whether a name should be dense in a chunk where it is about to get ``count`` cells."""
+        """Whether to store a key or label densely in a chunk where it will get ``count`` cells."""
         dense = self._dense or self._index_arrays()
         others = len(dense.by_chunk.get(number, ()))
         is_free = dense.count < _FREE_CHUNKS and others < _FREE_NAMES and not self.has_many_names
@@ -393,7 +406,7 @@ class CellTable(Generic[Dense]):
         return before is not None and int(np.count_nonzero(before.first_array)) >= DENSE_CELLS_MIN
 
     def _promote(self, number: int) -> None:
-        """Make the names dense that have become frequent in a chunk."""
+        """Move the keys or labels that have become frequent in a chunk to dense storage."""
         chunk = self.sparse.chunks.get(number)
         if chunk is not None and chunk.size >= DENSE_CELLS_MIN:
             frequent = np.flatnonzero(np.bincount(chunk.arrays().names) >= DENSE_CELLS_MIN)
