@@ -2,7 +2,7 @@
 
 The ``Administrator`` belongs to the server loop's thread and receives all events there: requests,
 introductions of servers and gateways, what the core proposed or refused, and, after each batch of
-events, that time has passed (``turn``). It knows no thread, socket or clock.
+events, that time has passed (``turn``). It uses no thread, socket or clock itself.
 
 A *change* is proposed as one log entry, and answered when that entry is committed. While another
 change or the new leader's first entry is uncommitted, the statement waits, for at most
@@ -173,10 +173,10 @@ class Administrator:
     Args:
         core: the Raft core, which is given membership changes, reads and transfers.
         reply: sends a reply to a gateway.
-        place, incarnation: those of this server.
+        place, incarnation: this server's location and restart count.
         silent_ms: the time without an answer after which a server counts as down.
         unhealthy: returns the servers' health problems, by id.
-        has_users: whether the cluster has any, so that clients should have to log on.
+        has_users: returns whether the cluster has users, so that clients should have to log on.
         preferred: chooses the preferred leader.
         send: sends a note to another server.
     """
@@ -206,8 +206,9 @@ class Administrator:
         self.refusal = ""  # if set, the reason why all changes to servers are refused
         # The addresses, by id, of servers to be added that have not started.
         self.wanted: dict[int, str] = {}
-        self._pending: dict[int, _Pending] = {}  # by token
-        self._notes: set[int] = set()  # tokens of the leader's own changes
+        self._pending: dict[int, _Pending] = {}  # keyed by the token given to the Raft core
+        # The tokens of the address updates that the leader itself has proposed.
+        self._notes: set[int] = set()
         self._note_at = 0.0
         self._next_token = FIRST_TOKEN
         self._now = 0.0
@@ -293,7 +294,7 @@ class Administrator:
             self._transfer(pending, statement.server_id)
             return
         change = self._change(statement, any_id=pending.request.any_id)
-        if change is None:  # the server to be added has not come yet
+        if change is None:  # the server to be added is not ready yet
             self._wait(pending, None)
             return
         pending.proposed = True
@@ -340,7 +341,7 @@ class Administrator:
         return replace(added, address=ServerLocation(added.address, known.place.directory).text())
 
     def _is_settled(self) -> bool:
-        """Whether an entry of this leader's own term is committed, and the membership with it."""
+        """Whether an entry of this leader's term, and the newest membership, are both committed."""
         core = self._core
         committed = core.commit_index
         return (
@@ -365,7 +366,7 @@ class Administrator:
             case _:
                 return False
 
-    # ----------------------------------------------------------------- what the core says
+    # --- results from Raft --------------------------------------------------------------
 
     def proposed(self, token: int, index: int, term: int) -> None:
         """Record the index and term at which a membership change was appended."""
@@ -447,7 +448,7 @@ class Administrator:
     def _advance_transfer(self, token: int, pending: _Pending, leads: bool) -> None:
         leader = self._core.leader
         if leads or not leader:
-            return  # not decided yet
+            return  # the election has no result yet
         del self._pending[token]
         assert isinstance(pending.statement, TransferTo)
         wanted = pending.statement.server_id
@@ -478,7 +479,7 @@ class Administrator:
     # ----------------------------------------------------------------- recording members
 
     def _note_places(self) -> None:
-        """Propose the members' addresses and directories that the membership lacks."""
+        """Propose to record a member's address and data directory, if they are missing or stale."""
         if self._now < self._note_at or self._notes or not self._is_settled():
             return
         self._note_at = self._now + NOTE_RETRY_SECONDS

@@ -41,7 +41,7 @@ class PeerRecord:
     """This server's record of a peer that has introduced itself."""
 
     place: ServerLocation = field(default_factory=ServerLocation)
-    alive: bool = False  # whether the peer's process was running at the last news of it
+    alive: bool = False  # whether the peer's process is running, as far as is known
     bolt_address: str = ""
     # The keys of the gateways that run at ``bolt_address``.
     gateways: set[int] = field(default_factory=set)

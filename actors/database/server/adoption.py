@@ -1,11 +1,13 @@
-"""Lets a server's databases use each new checkpoint, in the state machine's thread.
+"""Switches databases from in-memory data to the mapped files of each new checkpoint.
 
 After a checkpoint, the databases that it has written *adopt* their blocks: they read from the
-mapped files what they held in memory. So do the open ones whose blocks a merge may have moved.
+mapped files the data that they held in memory. So do the open databases whose blocks a merge of
+files may have moved. This runs in the state machine's thread.
 
-The small objects that describe a graph's chunks were made amid those of the writes, and each keeps
-some pages of the heap from being returned. So the last checkpoint after large work also *reopens*
-the graphs that are mostly new: they take their pieces from a root that was opened from the files.
+The small objects that describe a graph's chunks were allocated among the writes' temporary objects,
+and each keeps some pages of the heap from being returned. So the last checkpoint after bulk work
+also *reopens* the graphs that are mostly new: they take their pieces from a root that was opened
+from the files.
 """
 
 from __future__ import annotations
@@ -26,7 +28,8 @@ from rayft.graph.storage.stored.roots import adopt
 
 __all__ = ["Adoption"]
 
-# Adoption blocks writes. After this time it yields to them before it takes the next database.
+# Switching to a checkpoint blocks writes. After this time, they may run before the next database is
+# switched.
 STEP_SECONDS = 0.02
 
 
@@ -37,7 +40,10 @@ class _Reopened(NamedTuple):
 
 
 class Adoption:
-    """Lets ``databases`` use the newest checkpoint in ``blocks``. ``submit`` queues a task."""
+    """Switches ``databases`` to the mapped blocks of the newest checkpoint, to free memory.
+
+    ``submit`` queues a task in the state machine's thread.
+    """
 
     def __init__(
         self,
@@ -74,7 +80,7 @@ class Adoption:
     def begin(
         self, roots: Roots, written: WrittenCheckpoint, reopened: list[_Reopened], done: Task
     ) -> None:
-        """Have the databases adopt the checkpoint that was written of ``roots``; call ``done``."""
+        """Switch the databases to ``written``, the new checkpoint of ``roots``; call ``done``."""
         assert isinstance(roots, ChangedRoots)
         self._databases.set_saved(roots, written.graphs)
         for database, root, opened in reopened:

@@ -1,10 +1,10 @@
 """Assembles one server from its parts, with all effects passed in.
 
 ``Assembly`` opens a data directory and builds everything between the disk and the network: log,
-snapshots, core, state machine, queries, and the loop in their middle. It knows no Ray, starts no
-thread of its own and reads no clock: time, randomness, threads and network links are handed in as
-``ServerEnvironment`` and ``ServerLinks``. ``ServerActor`` hands in the real ones; the simulator
-hands in its own and so runs the very same code.
+snapshots, core, state machine, queries, and the loop that connects them. It does not use Ray,
+starts no thread of its own and reads no clock: time, randomness, threads and network links are
+handed in as ``ServerEnvironment`` and ``ServerLinks``. ``ServerActor`` hands in the real ones; the
+simulator hands in its own and so runs the very same code.
 """
 
 from __future__ import annotations
@@ -114,10 +114,10 @@ class ServerLinks(Protocol):
 class ServerEnvironment(Runtime):
     """The effects that a server needs besides disk and network: clocks, threads, callbacks.
 
-    ``fail`` ends the process, and does not return where there is a process to end. The server loop
-    tells ``tell_readers`` which members may answer reads on their own, as the leader sees it, and
-    ``tell_unheard`` which do not answer the leader. ``removed`` is told that this server has
-    applied its own removal, and ``dismiss`` tells another server that it was removed.
+    ``fail`` ends the process, so on a real server it does not return. A leader calls
+    ``tell_readers`` with the members that may answer reads on their own, and ``tell_unheard`` with
+    those that do not respond. ``removed`` is called once this server has applied its own removal,
+    and ``dismiss`` notifies another server that it was removed.
     """
 
     fail: Callable[[BaseException], None]
@@ -129,7 +129,8 @@ class ServerEnvironment(Runtime):
     removed: Callable[[], None] = lambda: None
     dismiss: Callable[[int], None] = lambda peer: None
     pause: Callable[[float], None] = lambda _: None  # throttles the thread that writes snapshots
-    write_pulse: WritePulse | None = None  # None: no timer runs the loop, so it is never late
+    # Writes the liveness record; None disables stall detection.
+    write_pulse: WritePulse | None = None
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     reader_launcher: ReaderLauncher | None = None  # None if this server cannot have reader actors
@@ -138,7 +139,7 @@ class ServerEnvironment(Runtime):
 
 
 class Assembly(Keeper):
-    """The parts of one server. ``turn`` belongs to the server loop.
+    """Builds and connects the components of one server. Only the server loop calls ``turn``.
 
     The assembly is also the state machine's ``Host``, and the ``Keeper`` of its files.
 
@@ -587,7 +588,7 @@ class Assembly(Keeper):
         return 0.0
 
     def note_silent_gateway(self, name: str) -> None:
-        """Have the leader show for some seconds that a gateway does not answer. Thread-safe."""
+        """Make SHOW SERVERS report for a few seconds that a gateway is silent. Thread-safe."""
         note = ServerNote(NoteKind.STUCK, f"{name} does not answer")
         if (leader := self.replica.soft_state.leader) == self.server_id:
             self.machine.note_health(leader, note)

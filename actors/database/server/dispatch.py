@@ -7,8 +7,8 @@
     Run, Pull, Discard         executor
     Commit                     writer, unless the transaction has written nothing
 
-A request that names a database is bound to it at once. If that fails, this server's directory may
-be out of date, so the request waits for the log, and is bound or refused then.
+A request that names a database is bound to it at once. If that fails, this server's list of
+databases may be out of date, so the request waits for the log, and is bound or refused then.
 
 Other requests wait for a view as Begin does, go to the state machine's queue of commands, or are
 answered here.
@@ -169,7 +169,10 @@ class Dispatcher:
             self._read(context, then)
 
     def _begin_late(self, context: RequestContext, view: View) -> None:
-        """Go on with a transaction whose database was found only in ``view``, in any thread."""
+        """Continue a transaction whose database was unknown until this server caught up.
+
+        Any thread may call this.
+        """
         try:
             then = self._way_of(context)
         except Exception as error:
@@ -214,7 +217,7 @@ class Dispatcher:
         self._with_past(context, begin)
 
     def _with_past(self, context: RequestContext, then: Callable[[PastState], None]) -> None:
-        """Have the state machine's thread call ``then`` with the state that a request names."""
+        """Call ``then`` in the state machine's thread with a time-travel request's past graph."""
         assert context.position is not None, "it names one"
         request = self._machine.commands.past_states.request
         self._machine.host.submit(

@@ -172,9 +172,9 @@ class RaftServer:
         administrator: executes statements about the cluster.
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
-        on_parts: takes the notes about parts of reads.
+        on_parts: receives the messages about parts of parallel reads.
         on_membership: is called when the membership has changed.
-        post: is called before any effect of the core's steps, with the newly committed entries.
+        post: is called with the newly committed entries, before the core's output has any effect.
     """
 
     def __init__(
@@ -403,7 +403,10 @@ class RaftServer:
             self._log.read_chunk(wanted)
 
     def _route_reads(self, ready: Ready) -> None:
-        """Pass confirmed and failed reads to the machine, administrator or follower, by token."""
+        """Route each confirmed or failed ReadIndex to its requester, which the token identifies.
+
+        That is the state machine, the administrator or a follower.
+        """
         for read in ready.reads:
             if read.token < 0:
                 peer, question = self._questions.pop(read.token)

@@ -40,7 +40,7 @@ RunStep = Callable[["Lane", Finish], bool]
 
 
 class Lane:
-    """The tasks of one part of a server, which run in their order, in one thread at a time."""
+    """A FIFO queue of tasks for one component of a server. One thread at a time runs them."""
 
     __slots__ = ("_mailbox", "_seconds_max", "_tasks", "due", "is_long", "is_taken", "name")
 
@@ -124,7 +124,7 @@ class Mailbox:
     # ----------------------------------------------------------------- the loop's side
 
     def fall_asleep(self) -> float:
-        """Return for how many seconds the loop has nothing to do, unless it is woken."""
+        """Mark the loop as asleep, and return the seconds until it next has work."""
         with self.lock:
             until = _NOW if self.events else self.tick_at
             for lane in self.lanes:
@@ -190,7 +190,7 @@ class Mailbox:
         self.requests.submit(partial(self._order, gateway, data, stream, number))
 
     def taken(self, gateway: int) -> int:
-        """The number up to which a gateway's messages have been taken."""
+        """The sequence number up to which a gateway's messages have been accepted in order."""
         receiver = self._receivers.get(gateway)
         return receiver.taken if receiver is not None else 0
 

@@ -34,7 +34,7 @@ class PreferredLeader:
     Args:
         order: server ids, the most preferred first; empty: there is no preference.
         silent_ms: the time without an answer after which a server counts as down.
-        busy: whether clients of this server have transactions open that write.
+        busy: returns whether any write transaction is open on this server.
     """
 
     def __init__(self, order: tuple[int, ...], silent_ms: int, busy: Callable[[], bool]) -> None:

@@ -80,11 +80,11 @@ class ReaderActor:
         """Connect to the server, and serve it and its gateways from now on.
 
         Args:
-            version: the server's. Raises ``RayftError`` if this process has another one.
-            module_path: the server's, where users' functions find their modules.
+            version: the server's release. Raises ``RayftError`` if this process runs another one.
+            module_path: the server's ``sys.path``, so that users' functions find their modules.
             slot: the number in the name of the log file.
             channel: the server's endpoints and secret, and its number for this reader.
-            board: the path of the server's board; empty if it has none.
+            board: the path of the server's shared-memory ring buffer; empty if it has none.
             directory: the path and the inode of the directory that the server has locked.
         """
         if version != installed_version():

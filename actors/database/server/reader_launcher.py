@@ -1,7 +1,7 @@
 """Starts a server's readers as Ray actors on its own node, and carries their messages.
 
 A reader connects to the server's channels (``rpc/channels.py``), and ends when that connection
-does. So neither its messages nor its end need Ray's head, which may be away.
+does. So neither its messages nor its end depend on Ray's head node, which may be down.
 """
 
 from __future__ import annotations

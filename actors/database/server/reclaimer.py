@@ -1,4 +1,4 @@
-"""How a server gets its memory back: by itself from time to time, and at once on FREE MEMORY.
+"""Reclaims a server's unused memory: periodically, and at once on FREE MEMORY.
 
 A graph holds the writes since the last checkpoint in memory, so a checkpoint is taken when they
 have used a fraction of the remaining memory.
@@ -8,9 +8,9 @@ compacts (``graph/storage/writes/compaction.py``). The log since the last snapsh
 a snapshot is taken when the log is large for the limit, or when large writes have ended. The memory
 that either frees stays with the process until the pool returns it (``execution/memory_pool.py``).
 
-A compacted column is in memory until the next checkpoint, and the log is cut only by one. So large
-work is followed by a *last checkpoint*. Two checkpoints cannot have one log index, so where nobody
-writes any more, the leader is asked for an empty entry.
+A compacted column stays in memory until the next checkpoint, and only a checkpoint truncates the
+log. So bulk work is followed by a *last checkpoint*. Two checkpoints cannot have the same log
+index, so if nobody writes any more, the leader is asked for an empty entry.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ _SHORT_PART = 0.6
 # Checkpoints are also urgent above this many unsaved databases. They cannot be closed, and the
 # garbage collector stops the server for as long as it takes to visit all open ones.
 _UNSAVED_DATABASES_MAX = 2_048
-# Compaction holds up writes. It begins no further piece after this time.
+# The time budget of one round of compaction, which blocks writes. No new piece is begun after it.
 _COMPACTION_SECONDS = 0.05
 # A large column is compacted on a fork. A concurrent write to the column wastes that work, and the
 # next attempt waits for this delay.
@@ -113,7 +113,7 @@ class Reclaimer:
         self._last_deadline = inf
         # The open databases that were already checked for blocks of an older format.
         self._current: set[ServerDatabase] = set()
-        # The databases that were already checked for packing.
+        # The open databases that were already checked for mostly empty chunks to merge.
         self._seen_open: set[ServerDatabase] = set()
         # The databases whose packing ran out of time, and continues in the next sweep.
         self._packing: dict[ServerDatabase, None] = {}
@@ -126,7 +126,7 @@ class Reclaimer:
         self._limit_cache()
 
     def _limit_cache(self) -> None:
-        """Set the limits of the caches, which give way when memory is short."""
+        """Set the size limits of the caches, lowering them when memory is short."""
         limit, data = self._pool.limit_bytes, self._pool.measured.data_bytes
         for cache, parts in ((COPIES, _COPIES_PARTS), (DECODED, _DECODED_PARTS)):
             cached, most = cache.size_bytes, limit // parts
@@ -253,7 +253,8 @@ class Reclaimer:
         for database in asked:
             if not database.is_open or not (database.needs_packing() or thorough):
                 continue
-            # The fork of a long write takes the place of the head, and is packed by that write.
+            # Skip a database with a long write: that write's fork will replace the graph, and the
+            # write packs the fork itself.
             if self._machine.writer.long_writes.of(database) or not self._fits_on_disk(database):
                 self._seen_open.discard(database)
                 continue

@@ -56,7 +56,7 @@ class ServerActor:
     # Runs in the thread of ``deliver``, so that a heartbeat that arrived earlier is handled first.
     @ray.method(concurrency_group="peer", num_returns=0)
     def tick(self) -> None:
-        """Queue the news that the Raft core's deadline has come."""
+        """Queue a tick, because the Raft core's deadline has been reached."""
         self._process.tick()
 
     @ray.method(concurrency_group="client", num_returns=0)
@@ -66,17 +66,17 @@ class ServerActor:
 
     @ray.method(concurrency_group="control")
     def introduce(self, newcomers: list[Introduction]) -> None:
-        """Record the servers and gateways that are introduced, in place of older incarnations."""
+        """Register new servers and gateways, replacing their older incarnations."""
         self._process.introduce(newcomers)
 
     @ray.method(concurrency_group="control", num_returns=0)
     def refused(self, by: int, kind: str, reason: str) -> None:
-        """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
+        """Handle this server's rejection by server ``by``. ``transport.py`` defines ``kind``."""
         self._process.refused(by, kind, reason)
 
     @ray.method(concurrency_group="control", num_returns=0)
     def gateway_silent(self, name: str) -> None:
-        """Have SHOW SERVERS note a silent process. The supervisor repeats this while it lasts."""
+        """Report an unresponsive gateway in SHOW SERVERS. The supervisor repeats this call."""
         self._process.gateway_silent(name)
 
     @ray.method(concurrency_group="control")

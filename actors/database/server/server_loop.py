@@ -1,4 +1,4 @@
-"""The thread of the server loop: it waits for sockets, the mailbox and the timer, and takes turns.
+"""The server loop's threads, which wait for sockets, the mailbox and the timer, and run tasks.
 
 The log's steps wait for the disk, so they have a thread of their own, and a spare thread runs a
 step that is known to be long. All others run in the loop. One of those may turn out long, too, as
@@ -29,16 +29,16 @@ STOP_SECONDS_MAX = 10.0
 
 
 def run_here(lane: Lane, finish: Finish) -> bool:
-    """The ``RunStep`` of a loop that has no spare threads."""
+    """Run a lane's step in the calling thread, for a loop that has no spare threads."""
     lane.run(finish)
     return True
 
 
 class ServerLoop:
-    """Calls ``turn``, in one thread at a time, whenever the mailbox has something.
+    """Calls ``turn``, in one thread at a time, whenever the mailbox has work.
 
-    ``tick`` has a ``Tick`` sent to the mailbox. ``fail`` takes an error, and ends the process or
-    sets ``ended``, after which no turn begins.
+    ``tick`` sends a ``Tick`` to the mailbox. ``fail`` is called with a fatal error. It ends the
+    process or sets ``ended``, after which ``turn`` is not called again.
     """
 
     def __init__(

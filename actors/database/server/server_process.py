@@ -108,7 +108,7 @@ class ServerProcess:
         self._restart_wanted = threading.Event()
         self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
 
-    # ----------------------------------------------------------------- life
+    # --- start and stop ---------------------------------------------------
 
     def start(self) -> dict[str, Any]:
         """Open the data directory, start the server's threads, and join the cluster.
@@ -276,7 +276,7 @@ class ServerProcess:
         self._mailbox.tick()
 
     def _send_tick(self) -> None:
-        """Send this server a tick, by the transport that its other messages take."""
+        """Send this server a tick, over the same transport as its other messages."""
         if self._settings.transport == "ray":
             # Ray refuses the call if too many are waiting. The tick is then posted directly.
             with suppress(RayError):
@@ -288,7 +288,7 @@ class ServerProcess:
         self._mailbox.submit(gateway, data, stream, number)
 
     def introduce(self, newcomers: list[Introduction]) -> None:
-        """Record the servers and gateways that are introduced, in place of older incarnations."""
+        """Register new servers and gateways, replacing their older incarnations."""
         for newcomer in newcomers:
             if newcomer.kind == "server":
                 self._meet_server(newcomer)
@@ -351,7 +351,7 @@ class ServerProcess:
         self._mailbox.post(PeerRefused(newcomer.server_id, f"a server is refused: {reason}"))
 
     def refused(self, by: int, kind: str, reason: str) -> None:
-        """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
+        """Handle this server's rejection by server ``by``. ``transport.py`` defines ``kind``."""
         if self._incarnation == 0 or self._stopping.is_set():
             return
         is_outside = self._catalog_file.catalog.version and not self._assembly.sender.cluster_id

@@ -159,7 +159,7 @@ class PendingReads:
 
     @property
     def waits(self) -> bool:
-        """Whether a request waits for a newer graph. Any thread may ask."""
+        """Whether any read is waiting for this server to catch up. Thread-safe."""
         return bool(self._unapplied or self._too_old)
 
     @property

@@ -1,9 +1,8 @@
 """The state machine of a server: it applies committed entries, and follows the server's role.
 
-One thread calls ``StateMachine`` (``server/threads.py``). It owns the replica, and with it the two
-orders that must agree: that in which writes are executed on the head, and that in which their
-entries are proposed. Its parts take the requests of clients: ``reading``, ``writer``, ``commands``
-and ``archiving``.
+One thread calls ``StateMachine`` (``server/threads.py``). That thread owns the replica, and both
+executes writes and proposes their log entries, so the two happen in the same order. Clients'
+requests are handled by the components ``reading``, ``writer``, ``commands`` and ``archiving``.
 """
 
 from __future__ import annotations
@@ -61,7 +60,8 @@ __all__ = ["StateMachine"]
 
 # The time for which another server's health report is shown.
 UNHEALTHY_SECONDS = 6.0
-# The maximum number of stuck items with a note of their own. One more note counts the rest.
+# The maximum number of stuck background tasks that a health report lists. The rest are only
+# counted.
 STUCK_NOTES_MAX = 10
 
 
@@ -116,7 +116,7 @@ class StateMachine:
         return [ServerNote(NoteKind.PROBLEM, f"{text}, and no majority agrees")]
 
     def stuck(self) -> list[str]:
-        """Describe the stuck work in open databases, if this server leads. For any thread."""
+        """On a leader, describe the stuck background work in open databases. Thread-safe."""
         databases, found, now = self.replica.databases, [], self._clock()
         for database in list(databases.open) if self.replica.leading_term else ():
             if database.is_open and database.is_available and database.record.number >= 0:
@@ -126,7 +126,7 @@ class StateMachine:
         return found
 
     def note_health(self, peer: int, *notes: ServerNote) -> None:
-        """Record another server's health problems; without notes it has none any more."""
+        """Record a server's health problems. A call without notes clears them."""
         self._unhealthy[peer] = (self._clock() if notes else -inf), notes
 
     def unhealthy(self) -> dict[int, Sequence[ServerNote]]:
@@ -178,7 +178,8 @@ class StateMachine:
             self.reading.end_applying()
         self._update_executor()
         self.host.post_applied(entries[-1].index)
-        # The view comes first: a reply releases locks, whose next holders must see this commit.
+        # Publish the new view before replying: a reply releases locks, whose next holders must see
+        # this commit.
         self.reading.serve()
         self.executor.reply_all(replies)
         self._note_cluster()
@@ -259,7 +260,7 @@ class StateMachine:
             self._name_cluster()
 
     def _name_cluster(self) -> None:
-        """As the first leader, draw the cluster's id and propose it, unless the log has one."""
+        """As the first leader, generate the cluster's id and propose it, unless the log has one."""
         replica = self.replica
         if replica.leading_term and not replica.cluster_id and not replica.pending:
             # Use this server's newest format, since no older server has to read a new log.
@@ -268,7 +269,7 @@ class StateMachine:
             self.writer.propose(encode(ClusterNamed(cluster_id, format)), written=named)
 
     def _raise_format(self) -> None:
-        """Raise the log's format once all members read a newer one."""
+        """Upgrade the log's format once all members support a newer one."""
         common, _ = self.host.member_formats()
         if common > self.replica.format and self.writer.has_room():
             named = self.replica.name_graph(self.replica.cluster_id, common)
@@ -340,13 +341,13 @@ class StateMachine:
             self.kept_views.want(note.views)
 
     def want_views(self, wanted: ViewsWanted) -> None:
-        """Have this server and the leader keep views for this server's readers."""
+        """Ask this server and the leader to retain the snapshots that reader processes need."""
         self.on_peer_note(self.host.server_id, wanted)
         if self.replica.soft_state.leader != self.host.server_id:
             self._tell_leader(wanted)
 
     def ask_for_entry(self, index: int) -> None:
-        """Ask the leader, which may be this server, to make the log reach ``index``."""
+        """Ask the leader, possibly this server, for an empty entry so the log reaches ``index``."""
         if self.replica.leading_term:
             self.writer.extend_log(index)
         else:

@@ -1,8 +1,8 @@
-"""Makes the leader run the queued firings, or *backlogs*, of AFTER COMMIT triggers.
+"""Makes the leader execute the queued runs, or *backlogs*, of AFTER COMMIT triggers.
 
-Each trigger with a backlog has one write under way (``own_writes.py``), which runs the firings in
-their order, as many as are due. So a slow or failing trigger delays no other one. Nothing is kept
-here that a new leader would need: the backlogs are in the graph.
+Each trigger with a backlog has one write in progress (``own_writes.py``), which executes all due
+runs in order. So a slow or failing trigger delays no other one. Nothing is kept here that a new
+leader would need: the backlogs are in the graph.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ __all__ = ["TriggerBacklogs"]
 
 
 class TriggerBacklogs:
-    """Starts the writes for backlogs. It belongs to the state machine's thread."""
+    """Starts the writes that execute queued trigger runs, in the state machine's thread."""
 
     def __init__(
         self, replica: Replica, executor: Executor, own_writes: OwnWrites, users: TriggerUsers
@@ -39,7 +39,7 @@ class TriggerBacklogs:
         self._resting: dict[tuple[ServerDatabase, str], float] = {}
 
     def turn(self) -> None:
-        """Start a write for each trigger that has committed firings, and no write under way."""
+        """Start a write for each trigger that has queued runs and no write in progress."""
         backlogged = self._replica.databases.backlogged
         if not (backlogged and self._replica.leading_term):
             return

@@ -1,6 +1,6 @@
 """The servers' side of users and roles: the leader changes them, and any server reports them.
 
-The leader decides on a change from the users as they are (``user_changes.py``). The resulting
+The leader validates a statement against the current users (``user_changes.py``). The resulting
 change goes through the log as an entry of its own (``log_commands.UsersChanged``).
 """
 
@@ -43,7 +43,7 @@ __all__ = ["check_privilege_formats", "identity", "may_revoke", "shown_users", "
 def users_change(
     context: RequestContext, replica: Replica, guard: PrivilegeGuard, unique: str
 ) -> bytes | None:
-    """The log's command for a change of users or roles; None if it changes nothing.
+    """Encode the log command for a change of users or roles; None if it changes nothing.
 
     ``unique`` is a random text. For a dry run that would change something, the command is empty.
     """
@@ -139,7 +139,7 @@ def shown_users(
     """The value of the reply to a request about users, roles or privileges.
 
     For users it is a list of their records. Otherwise it is a map with ``users``, the privileges of
-    ``roles`` as JSON, and the names of the ``databases`` in those privileges by their numbers.
+    ``roles`` as JSON, and the names of the ``databases`` in those privileges keyed by number.
     """
     users = guard.users
     if isinstance(request, requests.ShowMyself):

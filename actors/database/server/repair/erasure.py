@@ -1,10 +1,10 @@
 """One server's part of ERASE DELETED DATA.
 
-A deleted value can stay in three places. Live blocks have it as garbage: in a heap, beneath a
-patch, in an index. Files have dead blocks, and the log has the write. So each graph is purged,
-which replaces the blocks with garbage. Then the files with dead blocks get holes or are emptied,
-and the log is cut. Each part of the state reports whether it may still hold deleted values
-(``execution/state_parts.py``).
+A deleted value can survive in three places: as garbage in live blocks (in a heap, beneath a patch,
+in an index), in the dead blocks of files, and in the log. So each graph is purged, which rewrites
+the blocks that contain garbage. Then the dead blocks are punched out of their files, or those files
+are emptied, and the log is truncated. Each part of the state reports whether it may still hold
+deleted values (``execution/state_parts.py``).
 """
 
 from __future__ import annotations

@@ -48,7 +48,10 @@ class NoAnswer(GraphError):
 
 
 class Fetching:
-    """Asks other servers, one question at a time. Its jobs raise ``GraphError`` if they fail."""
+    """Requests blocks and checkpoints from other servers, one request at a time.
+
+    Its jobs raise ``GraphError`` if they fail.
+    """
 
     def __init__(self, send: Callable[[int, RepairNote], None], clock: Callable[[], float]) -> None:
         self._send = send
@@ -79,7 +82,7 @@ class Fetching:
     def blocks(
         self, peer: int, names: Sequence[bytes], take: Callable[[bytes, bytes], None]
     ) -> Job[None]:
-        """Give ``take`` the name and the verified bytes of each of the blocks that a peer has."""
+        """Fetch the blocks ``names`` from a peer; call ``take(name, data)`` for each intact one."""
         done, begun = 0, bytearray()
         while True:
             some = list(names[done : done + NAMES_MAX])
@@ -112,7 +115,7 @@ class Fetching:
 
 
 class PartialCopy:
-    """Copies some databases of another server's checkpoint, without the blocks that are good here.
+    """Copies some databases from a peer's checkpoint, skipping blocks that are intact locally.
 
     The blocks go to a file that no manifest lists. The file is marked ``is_left``, so the next
     checkpoint takes over the blocks that are in use.

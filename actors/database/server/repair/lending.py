@@ -65,7 +65,10 @@ class Lending:
     def checkpoint(
         self, peer: int, wanted: CheckpointWanted, damaged: Collection[int]
     ) -> CheckpointOffered | None:
-        """Offer a checkpoint, or begin to write one. None while this server is too far behind."""
+        """Offer a peer a checkpoint that is new enough, or start writing one.
+
+        Returns None while this server is too far behind, or has no disk space for a checkpoint.
+        """
         machine, self._asked_at = self._thread.machine, self._clock()
         whole = [number for number in wanted.databases if number not in damaged]
         if not (whole and machine.has_graph):

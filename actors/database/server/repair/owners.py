@@ -15,7 +15,9 @@ __all__ = ["owners_of"]
 
 
 def owners_of(names: Set[bytes], checkpoint: Checkpoint) -> set[int]:
-    """The numbers of the databases that need one of the blocks. This reads all directories.
+    """The numbers of the databases that use any of the blocks ``names``.
+
+    This reads all directory blocks of the checkpoint.
 
     The blocks of a search index have no owner, because the next checkpoint replaces them.
     """

@@ -2,8 +2,8 @@
 
 The checkpoint may be this server's or another one's, provided that all log entries after it are
 kept. It is opened as a *side replica*, in which all other databases are suspended. The side replica
-applies the entries as every replica does, so merges, resets and pasts need no code here. When it
-has reached the server's applied index, its databases take the place of the server's.
+applies the entries as every replica does, so merges, resets and time-travel history need no code
+here. When it has reached the server's applied index, its databases take the place of the server's.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Rebuilder", "SideReplica"]
 
-# The time slice in which a side replica applies entries before it yields to the server's work.
+# The time for which the temporary replica applies log entries before it yields to other work.
 STEP_SECONDS = 0.05
 # The timeout for a rebuilt database to find a moment without uncommitted writes on the leader.
 QUIET_SECONDS_MAX = 120.0
@@ -106,9 +106,9 @@ class Rebuilder:
         return database.version == database.view_version and not writer.long_writes.of(database)
 
     def take_over(self, side: SideReplica, numbers: Collection[int]) -> Job[set[int]]:
-        """Catch a side replica up, take these databases from it, and return those taken.
+        """Bring the temporary replica ``side`` up to date, and swap its databases in.
 
-        Raises ``GraphError`` if it cannot be brought up to date.
+        Returns the numbers of those swapped in. Raises ``GraphError`` if ``side`` cannot catch up.
         """
         replica, deadline = self._machine.replica, self._clock() + QUIET_SECONDS_MAX
         waiting, taken = sorted(numbers), set[int]()  # a parent comes before its branches

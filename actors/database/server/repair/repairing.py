@@ -1,4 +1,4 @@
-"""Repairs a server's damaged blocks while it serves. ``DESIGN.md`` explains the four ways."""
+"""Repairs a server's damaged blocks while it serves. ``DESIGN.md`` explains the four strategies."""
 
 from __future__ import annotations
 
@@ -56,7 +56,9 @@ _REMEDY = "Restore a backup of it (rayft restore --database NAME --replace), or 
 
 
 class Repairer:
-    """Repairs one server. All but ``on_missing`` runs in the state machine's thread.
+    """Repairs a server's damaged blocks and databases.
+
+    Only ``on_missing`` may be called outside the state machine's thread.
 
     ``members`` gives the ids of the other members, and ``connected`` those that can be reached.
     """
@@ -96,7 +98,8 @@ class Repairer:
         self._has_found_damage = False
         # The reasons logged so far. All blocks of a lost file have the same one.
         self._logged: set[str] = set()
-        self._uncorrected: set[bytes] = set()  # the blocks whose parity has been tried
+        # The blocks for which correction by parity has been tried.
+        self._uncorrected: set[bytes] = set()
         self._copies_bytes = 0
         self.beyond_repair = ""  # what is wrong with a file that all databases need
         self.restored()
@@ -165,7 +168,10 @@ class Repairer:
         return waited < HOLD_SECONDS_MAX
 
     def holds_log(self) -> bool:
-        """Whether the log must stay, since the last good copy may be on a server that lags."""
+        """Whether the log must not be truncated, because a repair may need it.
+
+        The last intact copy of a damaged database may be on a server that lags.
+        """
         return bool(self._damaged() and self._members())
 
     def sweep(self) -> None:
@@ -195,7 +201,7 @@ class Repairer:
         return sorted(set(self._members()) & set(self._connected()))
 
     def _begin(self) -> None:
-        """Begin an attempt if there is damage, and one is due or the circumstances have changed."""
+        """Start a repair if there is damage, and the backoff is over or the situation changed."""
         if self._runner.is_busy:
             return
         if not (self._damage.missing or self._damaged()):
@@ -255,7 +261,7 @@ class Repairer:
             self._thread.save_again()
 
     def _read_again(self, names: set[bytes]) -> None:
-        """Read the damaged blocks once more, since a disk's error may have passed."""
+        """Read the damaged blocks once more, in case the disk error was transient."""
         for name in names:
             with suppress(CorruptionError):
                 if self._snapshots.blocks.base.read(name) is not None:
@@ -282,7 +288,7 @@ class Repairer:
         self._owners_found_for = key
 
     def _suspend_unsavable(self) -> None:
-        """Suspend the databases that would keep all others from being saved."""
+        """Suspend the damaged databases that make checkpoints fail for all databases."""
         numbers, self._unsavable = self._unsavable, set()
         for database in map(self._databases.get, numbers if self._damage.missing else ()):
             if database is not None and self._rebuilder.is_quiet(database):
@@ -343,7 +349,7 @@ class Repairer:
             self._thread.save_again()
         return taken
 
-    # ----------------------------------------------------------------- what others learn
+    # --- reporting ---------------------------------------------------------------------
 
     def _named(self, numbers: set[int]) -> str:
         names = sorted(f"'{one.name}'" for one in map(self._databases.get, numbers) if one)

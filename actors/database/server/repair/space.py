@@ -1,4 +1,4 @@
-"""Gives disk space back at once: when the disk is nearly full, and for an erasure.
+"""Frees disk space immediately, when the disk is nearly full or deleted data is being erased.
 
 Normally a server keeps some log entries that its checkpoint covers, and empties a file only when
 half of it is dead. Here a checkpoint cuts the whole log, and further ones move the live blocks out
@@ -21,7 +21,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Space"]
 
-# On a full disk, a file is emptied if more than this part of it is dead.
+# On a full disk, a file is rewritten if more than this fraction of it consists of unused blocks.
 DEAD_PART = 0.05
 # The pause between two rounds of freeing space on a full disk, so that deletions can accumulate.
 PAUSE_SECONDS = 1.0
@@ -92,7 +92,7 @@ class Space:
             self._blocks.to_renumber = frozenset()
 
     def checkpoint(self) -> Job[None]:
-        """Wait for a checkpoint of this moment, or of a later one."""
+        """Take a checkpoint of the current or a later state, and wait until it is written."""
         thread = self._thread
         while thread.saving:
             yield
@@ -107,7 +107,7 @@ class Space:
             yield
 
     def punch_files(self, runner: JobRunner) -> Job[set[int]]:
-        """Punch the dead blocks out of files where that is possible; return the clean files."""
+        """Punch holes over unused blocks where possible; return the files that now have none."""
         blocks, disk = self._blocks, self._snapshots.disk
         used = blocks.base.manifest.used
         large = frozenset(number for number, size in used.items() if size >= PUNCHED_BYTES_MIN)

@@ -18,7 +18,7 @@ __all__ = ["Upkeep"]
 
 
 class Upkeep:
-    """Runs a server's jobs on its files, in the state machine's thread."""
+    """Runs repair, erasure and the freeing of disk space, in the state machine's thread."""
 
     def __init__(
         self,

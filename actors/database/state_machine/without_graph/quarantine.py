@@ -5,19 +5,20 @@ agreement. So the server keeps its log, term and vote, continues to acknowledge 
 and breaks none of its promises. But it serves no clients, takes no snapshots, and does not stand
 for election. The steps are:
 
-1. The state machine finds out (``divergence.py``), or a file of the newest snapshot turns out to be
-   damaged. A *case* is written to ``diverged.json``, and the process ends.
+1. The state machine detects the divergence (``divergence.py``), or a file of the newest snapshot
+   turns out to be damaged. A *case* is written to ``diverged.json``, and the process ends.
 2. The next start finds the case. The snapshots are moved to ``diverged-<time>/``, where the
-   operator may examine them; nothing is deleted. What the log follows on is kept in the case.
-3. Apart from the others, the server asks the leader for an image: a snapshot file that stands for
-   the log up to the verdict or further (the leader takes one for it), piece by piece
-   (``peer_messages.py``). It lands in ``rescue/`` and is checked as every snapshot is. If Raft
-   sends a snapshot meanwhile, because the server is behind, that does as well.
-4. When its own log has got as far as the image, the image becomes its snapshot, the case is closed,
-   and the process ends once more. The next start is an ordinary one.
+   operator may examine them; nothing is deleted. The case records the index and term at which the
+   log begins.
+3. Outside of Raft, the server fetches an *image* from the leader in chunks (``peer_messages.py``).
+   That is a snapshot file which covers the log at least up to the agreed digest; the leader takes
+   one if necessary. It is stored in ``rescue/`` and verified like every snapshot. A snapshot that
+   Raft sends meanwhile, because the server is behind, serves just as well.
+4. When its own log has reached the image's index, the image becomes its snapshot, the case is
+   closed, and the process ends once more. The next start is an ordinary one.
 
 A server that is quarantined more than ``CASES_MAX`` times has bad memory or a bad disk: it refuses
-to start until a person has looked.
+to start until an operator has investigated.
 """
 
 from __future__ import annotations
@@ -57,11 +58,11 @@ class DivergenceRecord:
     base_term: int = 0
     base_membership: str = ""
     aside: bool = False  # whether the snapshots have been moved to ``folder``
-    image: str = ""  # the image's name, once it is received and verified
+    image: str = ""  # the replacement snapshot's name, once it is received and verified
     closed: bool = False
 
     def membership(self) -> Membership | None:
-        """The membership at the case's base index. Raises ``ValueError`` if it is damaged."""
+        """The membership as of ``base_index``. Raises ``ValueError`` if it is damaged."""
         encoded = self.base_membership
         return Membership.decode(bytes.fromhex(encoded)) if encoded else None
 
@@ -76,10 +77,10 @@ def open_case(disk: Disk, divergence: Divergence, time: str) -> None:
 
 
 def resume(disk: Disk, snapshots: SnapshotStore) -> DivergenceRecord | None:
-    """At start-up, return the open case of quarantine, if any, and set its files aside.
+    """At startup, return the unresolved divergence, if any, and move its snapshots aside.
 
     Raises:
-        DirectoryRefused: this has happened too often, or the files cannot be used.
+        DirectoryRefused: the server has diverged too often, or the files cannot be used.
     """
     cases = _read(disk)
     if not cases or cases[-1].closed:

@@ -1,9 +1,9 @@
 """The state machine of a witness: a voter that keeps the log and has no graph.
 
-A witness makes a majority with either of two servers, so that each of them can be lost. It must
-therefore have all that a returning server may lack: the log, and the snapshot that precedes it. It
-cannot write snapshots, so it copies a file of the leader's whenever one is due (``fetch``), and
-then cuts its log as any server does. The file is never loaded.
+A witness forms a majority with either of two full servers, so the cluster survives the loss of one
+of them. It must therefore have all that a returning server may lack: the log, and the snapshot that
+precedes it. It cannot write snapshots, so it copies the leader's whenever one is due (``fetch``),
+and then truncates its log as any server does. It never loads the snapshot.
 
 It leads only to bring another server up to date (``raft/handover.py``), and serves no clients then.
 """
