@@ -7,11 +7,12 @@
     for count, columns in result.chunks(): ...
 
 An ``Engine`` holds nothing but caches; any number of threads may use it. A ``Transaction`` belongs
-to one thread at a time. It runs statements over one root, changes that root as it goes, and gathers
-``write_set``, which is what others apply. Results of reads are lazy: cursors over a root that
-nobody changes any more, so they may be pulled later and in another thread. A write runs to its end
-in ``run`` and holds its rows. If a write comes while cursors are open, the transaction goes on with
-a fork of its root and leaves the old one to them.
+to one thread at a time. It runs statements over one root, changes that root as it goes, and records
+the changes in ``write_set``, which can be applied to other roots. (A *root* is one version of the
+graph.) Results of reads are lazy: cursors over a root that nobody changes any more, so they may be
+pulled later and in another thread. A write runs to its end in ``run`` and holds its rows. If a
+write starts while cursors are open, the transaction goes on with a fork of its root and leaves the
+old one to them.
 """
 
 from __future__ import annotations
@@ -67,7 +68,7 @@ KEPT_CHARS_MAX = 16_384
 
 
 class Engine:
-    """Prepares statements. Thread-safe."""
+    """Parses and analyses statements, and caches the results. Thread-safe."""
 
     # The policy for running statements as generated functions. Set it before the first statement.
     code_generation: Policy = ADAPTIVE
@@ -83,7 +84,7 @@ class Engine:
         load: Procedure = NO_FILES,
     ) -> None:
         """Create an engine with ``procedures`` and ``functions`` besides the built-in ones."""
-        # Scalar functions besides the built-in ones, by names in lower case.
+        # User-defined scalar functions, keyed by lower-case name.
         self.user_functions: Functions = dict(functions or {})
         self._given = dict(procedures or {}), load
         self._procedures = LazyMapping(lambda: self._library[0])
@@ -112,7 +113,8 @@ class Engine:
     def prepare(self, text: str, read_only: bool = False) -> Prepared:
         """Parse and analyse a statement, or take it from the cache.
 
-        With ``read_only``, users' procedures do not make the statement a write.
+        With ``read_only``, user-defined procedures are treated as read-only, so calling one does
+        not make the statement a write.
 
         Raises:
             CypherError: the text is wrong; the message shows where.
@@ -140,9 +142,10 @@ class Engine:
         return prepared
 
     def planned_read(self, text: str, root: Root) -> tuple[Prepared, Executable] | None:
-        """Return a cached read with its plan, unless it calls procedures or users' functions.
+        """Return a cached read statement and its plan, or None if either is not cached.
 
-        This only looks into the caches: it takes no lock, and parses and plans nothing.
+        Also returns None if the statement calls a procedure or a library function. This method only
+        looks into the caches: it takes no lock, and parses and plans nothing.
         """
         found = self._texts.get(text)
         if found is None or found.kind != "read" or found.mode is not Mode.RUN:
@@ -236,7 +239,7 @@ class Engine:
         shown: tuple[str, ...] = (),
         earlier: tuple[str, ...] = (),
     ) -> Prepared:
-        """Prepare a SHOW command whose rows the caller knows.
+        """Prepare a SHOW command whose rows the caller has already computed.
 
         YIELD, WHERE and RETURN of the command are applied to ``rows``. ``shown`` are the columns to
         return without a YIELD list; empty means all. Each row begins with the columns ``earlier``,

@@ -49,7 +49,8 @@ __all__ = [
 ]
 
 
-# The sentence in which a message states its outcome, in this release and all earlier ones.
+# Matches the sentence of an error message that states the outcome ("Nothing was done."), as worded
+# by this release and all earlier ones.
 _OUTCOME = re.compile(
     r"(?<!\S)Nothing (?:of it |of \w+ transaction )?was (?:done|changed)(?:; [a-z ]+)?\.(?!\S)"
 )
@@ -84,12 +85,12 @@ class ErrorText(NamedTuple):
         """
         if not (matches := list(_OUTCOME.finditer(message))):
             return ErrorText(message, outcome="")
-        last = matches[-1]  # an earlier one belongs to text that the cause quotes
+        last = matches[-1]  # any earlier match is part of text that the cause quotes
         return ErrorText(message[: last.start()].rstrip(), message[last.end() :].lstrip(), last[0])
 
     @staticmethod
     def from_error(error: BaseException) -> ErrorText:
-        """The parts of any error: the engine's, the handle's or a driver's."""
+        """Split the message of an engine, handle or driver error into its parts."""
         if isinstance(error, GraphError) and (parts := error.parts) is not None:
             return parts
         return ErrorText.parse(str(getattr(error, "message", None) or error))
@@ -119,7 +120,10 @@ class GraphError(Exception):
 
     @property
     def parts(self) -> ErrorText | None:
-        """The parts of the message, or None if it states no outcome that is certainly ours."""
+        """The message split into cause, remedy and outcome; None if it states no outcome.
+
+        Also None if the outcome sentence could be part of quoted user text.
+        """
         if not self._parts and _QUOTING_CODES.search(self.code):
             return None
         parts = ErrorText(*self._parts) if self._parts else ErrorText.parse(self.message)
@@ -151,7 +155,7 @@ class CypherTypeError(GraphError):
 
 
 class CypherArgumentError(GraphError):
-    """A value of the right type that the operation cannot take; a missing parameter."""
+    """A value has the right type but is invalid for the operation, or a parameter is missing."""
 
     code = "Neo.ClientError.Statement.ArgumentError"
 
@@ -215,6 +219,6 @@ def write_set_too_large() -> LimitError:
 
 
 class CorruptionError(GraphError):
-    """Damaged or foreign bytes where a write set or a snapshot image was expected."""
+    """A write set or a snapshot image is damaged, or is not in the expected format."""
 
     code = "Neo.DatabaseError.General.UnknownError"

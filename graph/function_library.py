@@ -40,7 +40,7 @@ class _DeadlineList(list[Any]):
 
 
 class CollectedAggregate(Aggregate):
-    """An aggregate of APOC, which gets the arguments of all rows at once."""
+    """Adapts an APOC aggregate function, which takes the arguments of all rows in one call."""
 
     def __init__(self, function: Collected) -> None:
         self.function = function

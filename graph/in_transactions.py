@@ -9,9 +9,9 @@ caller asks for each step, runs it, and reports the outcome::
         run.done(result, name)   or   run.failed(error, name)
     result = run.result()
 
-A server does each step as an entry of its log, and other clients' writes run in between; a
-``Transaction`` does them all by itself. ``cypher/rules/transaction_pieces.py`` cuts the statement
-into pieces.
+A server commits each step as its own log entry, and other clients' writes run in between. A
+``Transaction`` instead runs all steps inside itself. ``cypher/rules/transaction_pieces.py`` cuts
+the statement into pieces.
 
 A *periodic call*, such as ``apoc.periodic.iterate``, is a piece of its own. For each of its input
 rows an inner ``BatchedStatement`` runs, whose steps are passed to the caller
@@ -118,7 +118,7 @@ class BatchStep:
 
 
 class _RowBatcher:
-    """The rows of a source, taken a batch at a time."""
+    """Regroups a stream of chunks into batches of a requested number of rows."""
 
     def __init__(self, chunks: Iterator[Chunk], names: tuple[str, ...]) -> None:
         self._chunks = chunks
@@ -140,7 +140,7 @@ class _RowBatcher:
 
 
 class BatchedStatement:
-    """One run of a statement that commits as it goes. Used by one thread at a time.
+    """One run of a statement that commits in batches. Used by one thread at a time.
 
     ``batches`` counts the committed batches, and ``steps`` the attempted transactions.
     """
@@ -191,7 +191,7 @@ class BatchedStatement:
         """The next step, or ``None`` at the end.
 
         Args:
-            root: gives the graph as committed so far, which nobody changes any more.
+            root: returns an immutable snapshot of the graph as committed so far.
 
         Raises:
             GraphError: reading the rows of the next batch has failed, or a parameter is missing.
@@ -366,7 +366,7 @@ class BatchedStatement:
         self._keep_nulls(batches, _status(True, False, name, error.message))
 
     def ended(self, error: GraphError) -> GraphError:
-        """The error that ends a statement whose batches were committed one by one.
+        """Extend the error that aborts a batched statement to say what stays committed.
 
         The message gives the number of committed transactions, in Neo4j's wording.
         """

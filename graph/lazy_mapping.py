@@ -11,7 +11,9 @@ V = TypeVar("V")
 
 
 class LazyMapping(Mapping[str, V]):
-    """The mapping that ``load`` returns. Keys in its subset ``at_hand`` need no loading.
+    """A mapping whose entries are loaded by calling ``load`` on first use.
+
+    ``at_hand`` is a subset of the entries that can be looked up without loading the rest.
 
     Threads may share the mapping, in which case ``load`` may be called more than once.
     """

@@ -1,7 +1,7 @@
 """Limits of the storage and of plans, each with its reason.
 
-Everything that a client or a damaged file could make grow has a bound here. A bound that is
-reached gives ``LimitError`` (a statement) or ``CorruptionError`` (bytes that claim to be ours).
+Everything that a client or a damaged file could make grow has a bound here. Exceeding a bound
+raises ``LimitError`` in a statement, and ``CorruptionError`` when decoding.
 """
 
 from __future__ import annotations

@@ -5,8 +5,9 @@ one ``Restrictions`` of those of all the user's roles. It is immutable and hasha
 graph; ``graph/restricted`` enforces it. The meaning is Neo4j's:
 
 * Nothing is allowed unless it is granted, and a denial wins over any grant.
-* A privilege covers a node if it names any one of its labels, or all nodes. So one granted label is
-  enough, and one denied label is too much. A node without labels is covered by ``NODES *`` only.
+* A privilege covers a node if it names any one of its labels, or all nodes. So one granted
+  label allows access to the node, and one denied label forbids it. A node without labels is
+  covered by ``NODES *`` only.
 * A relationship can be found only if its type and both of its ends can.
 * A property can be read only of an entity that can be found.
 * A privilege with a condition covers only the entities for which that is true.
@@ -81,7 +82,7 @@ def privileges(
     keys: Sequence[str] | None = None,
     denied: bool = False,
 ) -> frozenset[Privilege]:
-    """The privileges that one GRANT or DENY stands for.
+    """Expand one GRANT or DENY command into individual privileges.
 
     Args:
         action: the value of a ``GraphAction``, or a key of ``COMPOUND_ACTIONS``.
@@ -105,7 +106,8 @@ def privileges(
     )
 
 
-# Selects the entities that have a label or type and satisfy a condition. None matches any.
+# A (label or type, condition) pair, which selects the entities that match both. None in either
+# position matches every entity.
 Case = tuple[str | None, PropertyCondition | None]
 _Given = tuple[Privilege, PropertyCondition | None]
 
@@ -116,7 +118,7 @@ class AccessRule:
 
     granted: frozenset[str] | None  # labels or types; None: all
     denied: frozenset[str]
-    # Further grants and denials, each of which has a condition.
+    # The grants and denials that apply only to entities that satisfy a property condition.
     granted_if: frozenset[Case] = frozenset()
     denied_if: frozenset[Case] = frozenset()
 
@@ -167,7 +169,8 @@ class Restrictions:
     """The privileges of a user who may not do everything in a graph."""
 
     privileges: frozenset[Privilege]
-    # NAME MANAGEMENT: whether a write may use a name that the graph has never had.
+    # The NAME MANAGEMENT privileges: whether a write may introduce a new label, relationship type
+    # or property key.
     new_labels: bool = True
     new_types: bool = True
     new_keys: bool = True
@@ -194,13 +197,13 @@ class Restrictions:
 
     @cached_property
     def limits_writes(self) -> bool:
-        """Whether there is a change of the graph that the user may not make."""
+        """Whether at least one kind of write is forbidden to the user."""
         names = self.new_labels and self.new_types and self.new_keys
         return not (names and self._allows_all(_WRITES))
 
     @cached_property
     def may_write(self) -> bool:
-        """Whether there is a change of the graph that the user may make."""
+        """Whether at least one kind of write is allowed to the user."""
         rules = self._rules.items()
         return any(place[0] in _WRITES and not rule.allows_none for place, rule in rules)
 

@@ -41,7 +41,7 @@ _OF_MEMGRAPH = ("mg.", "periodic.", "schema.", *MEMGRAPH_PROCEDURES)
 def procedure_library(
     procedures: Procedures, load: Procedure, functions: Functions, forget: Callable[[], str]
 ) -> tuple[Procedures, Mapping[str, ProcedureSignature]]:
-    """The built-in and the given procedures by name, and their signatures.
+    """Return all procedures, built-in and given, and their signatures, both keyed by name.
 
     ``forget`` empties the engine's caches. The other arguments are those of ``Engine``.
     """

@@ -28,7 +28,7 @@ class PropertyCondition(NamedTuple):
     # A comparison, IS NULL or IN. For a property that is a list: HAS, if it must contain the
     # operand, or HAS ANY, if it must contain an element of the operand.
     operator: str
-    operand: str  # from ``operand_of``, or USERNAME or ROLES
+    operand: str  # a constant encoded by ``operand_of``, or USERNAME or ROLES
     negated: bool
 
     @property
@@ -54,7 +54,7 @@ class PropertyCondition(NamedTuple):
 
 
 def operand_of(value: Any) -> str:
-    """Encode a constant. Unlike the value, the text is hashable, and distinguishes 1 from true."""
+    """Encode a constant as a hex string, which is hashable and distinguishes 1 from true."""
     from rayft.graph.storage.base.value_codec import encode_value
 
     return encode_value(value).hex()

@@ -15,8 +15,8 @@ The statement reads those entities' labels, and the properties that it names. Th
 too large, but never too small: a procedure, a user's function and any syntax that is not listed
 here read everything.
 
-The procedures of ``gds`` are the exception. They work on an earlier snapshot, so no write disturbs
-them, or a statement that writes through them alone.
+The procedures of ``gds`` are the exception. They work on an earlier snapshot, so no concurrent
+write disturbs them. The same holds for a statement whose only writes are ``gds`` calls.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind
 
 __all__ = ["ReadSet", "read_set_of"]
 
-# In a set of names, this stands for all names.
+# A wildcard in a set of labels, types or keys: it matches every name.
 _ANY = None
 Names = set[str | None]
 
@@ -130,13 +130,13 @@ class ReadSet:
     # The statement sees all relationships of these types, and their end nodes.
     types: Names = field(default_factory=set)
     keys: Names = field(default_factory=set)  # the properties that the statement reads or writes
-    given: bool = False  # whether its input rows may hold any existing entity
-    nodes: set[int] = field(default_factory=set)  # the nodes in its input rows, if known
+    given: bool = False  # whether the statement's input rows may hold any existing entity
+    nodes: set[int] = field(default_factory=set)  # the nodes in the input rows, if known
     # The relationships in the statement's input rows. The statement also sees their end nodes.
     relationships: set[int] = field(default_factory=set)
     # A statement that deletes depends on all relationships of the nodes that it sees.
     deletes: bool = False
-    mentioned: Names = field(default_factory=set)  # the labels and types in all its patterns
+    mentioned: Names = field(default_factory=set)  # the labels and types in all patterns
 
     def resembles(self, other: ReadSet) -> bool:
         """Guess whether one of two statements will change what the other one reads."""
@@ -221,7 +221,8 @@ def _has_one_of(listed: set[int], ids: IntArray) -> bool:
 def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None) -> ReadSet:
     """The read set of a statement that writes, or of one batch of such a statement.
 
-    A batch's read set is smaller if ``parameters`` are given, since APOC passes entities in them.
+    APOC can pass entities to a batch in its parameters. So the read set is narrowed to the entities
+    in the batch's rows only if ``parameters`` are given and are all scalars.
     """
     shape, statement = prepared.shape, prepared.shape.statement
     if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
@@ -256,7 +257,10 @@ def _note_rows(rows: Chunk, found: ReadSet) -> bool:
 
 
 def _returns_no_entity(query: s.SingleQuery) -> bool:
-    """Whether a query surely returns no whole entity, which would read all properties."""
+    """Whether a query is certain to return no whole node or relationship.
+
+    Returning an entity reads all of its properties.
+    """
     last = query.clauses[-1]
     if not isinstance(last, s.Return):
         return True

@@ -13,9 +13,9 @@ from rayft.graph.values.vector import Vector
 
 __all__ = ["Batch", "Result", "VectorBatch", "statistics_map"]
 
-# Row count and, for each field, that many Python values (``rayft.graph.values``).
+# A batch of rows: the row count, and one list of Python values (``rayft.graph.values``) per field.
 Batch = tuple[int, list[list[Any]]]
-# A batch whose columns of plain values remain the engine's vectors.
+# Like ``Batch``, but columns of simple types may stay vectors instead of becoming lists.
 VectorBatch = tuple[int, Sequence[Vector | list[Any]]]
 
 _STATISTICS = (
@@ -34,9 +34,10 @@ _STATISTICS = (
 
 
 class Result(Struct, eq=False):
-    """The result of one statement. Rows can be taken once.
+    """The result of one statement. Its rows can be consumed only once.
 
-    ``chunks`` of a read may raise any ``GraphError``: the query runs while it is pulled.
+    A read runs lazily as its rows are consumed, so iterating over ``chunks`` may raise any
+    ``GraphError``.
     """
 
     fields: tuple[str, ...]
@@ -69,7 +70,7 @@ class Result(Struct, eq=False):
         self._batches, self.vectors, self.held = watch(self._batches), None, None
 
     def next_vectors(self, rows: int) -> VectorBatch:
-        """Return the next rows of ``chunks``, possibly of several chunks, up to about ``rows``.
+        """Return the next batch of up to about ``rows`` rows, which may span several chunks.
 
         Columns of booleans, numbers, strings, dates and embeddings may stay vectors.
         Raises ``StopIteration`` at the end, and what ``chunks`` raises.
@@ -95,7 +96,7 @@ class Result(Struct, eq=False):
 
 
 def statistics_map(counters: Counters) -> dict[str, Any]:
-    """Counters under the keys of Bolt's ``stats``, zeros left out."""
+    """Convert update counters to Bolt's ``stats`` map, omitting those that are zero."""
     found: dict[str, Any] = {}
     for key, name in _STATISTICS:
         value = getattr(counters, name)

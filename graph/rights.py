@@ -1,8 +1,9 @@
 """Rights: what a statement or a procedure may require of the user who runs it.
 
 The engine knows no users. Each procedure names the right that it requires, and each call asks the
-``Authorize`` function of the running statement (``QueryLimits.authorize``). A statement inside a
-string shares the budget of the statement that runs it, and so asks the same function.
+``Authorize`` function of the running statement (``QueryLimits.authorize``). A nested statement,
+passed to a procedure as a string, shares the outer statement's budget, and so is checked by the
+same function.
 """
 
 from __future__ import annotations

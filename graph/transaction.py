@@ -5,8 +5,9 @@ after a statement has failed, the transaction is ``failed`` and its root must be
 caller. A ``shared`` root is never changed.
 
 A small statement that runs often is run by a generated function (``cypher/codegen``), which writes
-to an ``Overlay``. Beside a shared root, and in an explicit transaction, these changes stay
-*pending* until somebody needs a root that has them. So most small transactions copy no chunk.
+to an ``Overlay``. If the root is shared, or the transaction is explicit, these changes stay
+*pending*: they are applied only when a root that includes them is needed. So most small
+transactions copy no chunk.
 
 For a user with restrictions, a view takes the place of the root from the start
 (``restricted/view.py``). Nothing that runs in the transaction gets hold of the root itself.
@@ -120,19 +121,17 @@ class Transaction:
             root: the state to read and, unless ``read_only``, to change.
             allocator: gives the ids of new entities; a read-only transaction needs none.
             now: when the transaction begins.
-            clock: the time of day, asked once for each statement; None: all begin at ``now``.
-            limits: for each statement.
+            clock: returns the start time of each statement. With None, all start at ``now``.
+            limits: the resource limits and permissions of each statement.
             random: source of rand() and randomUUID(); may be shared by transactions.
-            explicit: a later statement may complete what constraints require of an entity that an
-                earlier one made, so they are judged when ``write_set`` is applied as a whole, and
-                not after each statement.
+            explicit: defers constraint checks until ``write_set`` is applied as a whole, because a
+                later statement may add what a constraint requires of a new entity.
             shared: others read ``root``, so the transaction forks it before the first change. Most
-                small transactions never do.
-        """
+                small transactions never do."""
         self._engine = engine
         self._explicit = explicit
         self._shared = shared
-        # The root without the pending changes: enough for the schema and for estimates.
+        # The root without the pending changes. It suffices for reading the schema and for planning.
         self.base = root
         if limits.restrictions is not None:
             self.base = restricted(root, limits.restrictions, writes=not read_only)
@@ -194,8 +193,9 @@ class Transaction:
         """Run a small statement as generated code, within milliseconds, and buffer all its rows.
 
         Returns None, with nothing done, if the statement is not known to be small, turns out large,
-        or fails. ``run`` then runs it, or reports the error. With ``may_wait``, it may call users'
-        functions, but is not tried again if it has just been declined.
+        or fails. ``run`` then runs it, or reports the error. With ``may_wait``, the statement may
+        call user-defined functions, but it is not retried if the previous attempt to run it here
+        was unsuccessful.
 
         Raises:
             CorruptionError: a stored block cannot be read, and the transaction has failed.
@@ -218,7 +218,7 @@ class Transaction:
 
         Raises:
             GraphError: the statement failed and so did the transaction. A read may fail later,
-                while its result is pulled; that changes nothing of the transaction.
+                while its result is pulled; that does not fail the transaction.
         """
         if part[1] == 1 and (small := self.run_small(prepared, parameters, may_wait=True)):
             return small
@@ -366,7 +366,7 @@ class Transaction:
             self._pending.extend(write_set)
         elif (self._explicit or self._shared) and self.limits.restrictions is None:
             self._pending = write_set
-        else:  # apply now: only the user's view, not the overlay, knows privileges and hidden keys
+        else:  # apply now: the overlay cannot check privileges or keys hidden from the user
             self._overlay = None
             self._own_root()
             try:
@@ -412,7 +412,7 @@ class Transaction:
         return _result(prepared, executable, execution, cursor, None, cursor.next_vectors)
 
     def _own_root(self) -> None:
-        """Switch to a fork of the root if an open cursor may still read the present one."""
+        """Fork the root before a write, if it is shared or an open cursor may still read it."""
         if self._shared or (self._cursors and any(_open(ref) for ref in self._cursors)):
             self.base, self._shared = self.base.fork(), False
         self._cursors.clear()

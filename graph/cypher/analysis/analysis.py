@@ -1,13 +1,13 @@
 """Semantic analysis: checks the rules that the grammar cannot express.
 
-:func:`analyse` walks the clauses in order with a *scope*: the variables that exist, each with what
-is known of its value (``kinds.py``). A clause reads the scope, may add to it, and WITH
-replaces it. Each file has one subject: expressions, patterns, projections, and here the clauses
-and how they may follow one another.
+:func:`analyse` walks the clauses in order with a *scope*: the variables that exist, each with its
+static type, called its *kind* (``kinds.py``). A clause reads the scope, may add to it, and WITH
+replaces it. Each file has one subject: expressions, patterns, projections, and here the clauses and
+how they may follow one another.
 
 Errors are ``CypherSemanticError`` with a message in Neo4j's manner and ``detail``, the name that
-the openCypher TCK gives the error. Where a fault can only be seen with values in hand (a parameter
-of the wrong type, a negative LIMIT from a parameter) it is left to the run.
+the openCypher TCK gives the error. Errors that depend on values, such as a parameter of the wrong
+type or a negative LIMIT from a parameter, are detected at run time.
 """
 
 from __future__ import annotations
@@ -112,14 +112,14 @@ def analyse(
     procedures: Mapping[str, ProcedureSignature] | None = None,
     literals: Mapping[str, Any] | None = None,
 ) -> Analysed:
-    """Check a statement.
+    """Run the semantic analysis of a parsed statement.
 
-    :param text: what ``statement`` was parsed from; with it errors show the place.
+    :param text: the source text of ``statement``, used to show the position of an error.
     :param functions: names of all functions, in lower case, or a mapping from them to the least
         and greatest number of arguments; ``None``: any name will do.
     :param procedures: signatures by name; ``None``: procedures are not checked.
-    :param literals: what ``normalise`` has lifted out of the text; its types are checked as those
-        of literals in their place would be.
+    :param literals: the literals that ``normalise`` replaced with parameters. They are type-checked
+        as if they were still in the text.
     :raises CypherSemanticError: the statement is invalid.
     """
     analysis = _Analysis(text, functions, procedures, literals or {})
@@ -268,7 +268,7 @@ class _Analysis(SubqueryAnalysis):
                 wrote = wrote or self._updates(clause)
 
     def _updates(self, clause: Clause) -> bool:
-        """Whether a clause updates, or a subquery or a procedure in it does."""
+        """Whether a clause writes, either itself or through a subquery or a procedure."""
         if isinstance(clause, CallSubquery):
             return any(self._updates(each) for part in clause.query.parts for each in part.clauses)
         if isinstance(clause, CallProcedure):
@@ -359,7 +359,10 @@ class _Analysis(SubqueryAnalysis):
             self.columns = tuple(self.scope)
 
     def _check_search(self, clause: CallProcedure) -> None:
-        """Check a SEARCH among the matches of a pattern (``parser/clauses/search.py``)."""
+        """Check a SEARCH that is restricted to the matches of a MATCH pattern.
+
+        ``parser/clauses/search.py`` has rewritten the SEARCH as a procedure call.
+        """
         arguments = clause.arguments or ()
         if arguments[2:] and clause.yields and (searched := clause.yields[0][1]) in self.scope:
             self.fail(
@@ -519,7 +522,10 @@ class _Analysis(SubqueryAnalysis):
     # ------------------------------------------------------------------ SHOW
 
     def show(self, command: ShowCommand) -> tuple[str, ...]:
-        """Check what follows SHOW, as far as the columns are named, and give the column names."""
+        """Check the YIELD, WHERE and RETURN of a SHOW command, and return its column names.
+
+        Nothing is checked unless YIELD lists the columns.
+        """
         if command.yields is None:
             return ()
         for column, name in command.yields:

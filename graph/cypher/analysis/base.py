@@ -77,7 +77,10 @@ class Base:
         raise CypherSemanticError(message, detail=detail, code=code)
 
     def place_of(self, name: str, position: int, after: str = "") -> int:
-        """The offset of a name's next occurrence from ``position``, after an optional keyword."""
+        """Find the offset of ``name`` in the query text, searching from ``position``.
+
+        If ``after`` is given, the name must follow that keyword. Falls back to ``position``.
+        """
         keyword = rf"\b{after}\s+" if after else r"(?<!\w)"
         found = re.compile(f"(?i:{keyword})`?({re.escape(name)})(?!\\w)").search(
             self.text, position
@@ -91,12 +94,12 @@ class Base:
             self.remarks.setdefault(key, Remark(kind, subject, position))
 
     def remark_on_name(self, kind: str, name: str, position: int) -> None:
-        """Note that a query uses a label or a relationship type, which may turn out unknown."""
+        """Record a use of a label or type, to warn later if the graph does not have it."""
         if kind == "node" or kind == "relationship":
             self.remark("label" if kind == "node" else "type", name, position)
 
     def remark_on_search(self, path: PathPattern) -> None:
-        """Note a shortest-path search without an upper bound, or over a single relationship."""
+        """Record a remark if a shortest-path pattern is unbounded, or is a single fixed hop."""
         step = path.singles[0] if path.shortest is not None and path.singles else None
         if step is not None and step.hops is None:
             self.remark("fixed", "", path.position)

@@ -54,7 +54,7 @@ _NOT_INDEXABLE: Final = frozenset(
     {"boolean", "duration", "float", "integer", "path", "point", "string", "temporal"}
 )
 _NOT_ADDED: Final = frozenset({"boolean", "map", "node", "relationship", "path", "point"})
-# Those of the kinds above that can be concatenated with a string.
+# The kinds in ``_NOT_ADDED`` that can still be concatenated with a string.
 _WITH_TEXT: Final = frozenset({"boolean", "point"})
 # The name of a property's kind in error messages, and the kinds that no property can hold.
 STORED: Final = "value of a property"
@@ -97,7 +97,7 @@ class ExpressionAnalysis(Base):
     """Checks expressions."""
 
     aggregation = AggregateContext.MISPLACED
-    # Whether an aggregate was met since the caller last cleared it.
+    # Whether an aggregate was found since the caller last reset this flag.
     aggregates = False
 
     @abstractmethod
@@ -118,10 +118,10 @@ class ExpressionAnalysis(Base):
     def check_collect(self, query: syntax.Query, scope: Scope, position: int) -> str:
         """Check ``COLLECT { query }``, and return the kind of its elements."""
 
-    # ------------------------------------------------------------------ entries
+    # --- entry points -----------------------------------------------------------------------------
 
     def kind_of(self, expression: Expression, scope: Scope, predicate: bool = False) -> str:
-        """The kind of an expression in ``scope``.
+        """Check an expression in ``scope``, and return its kind (static type).
 
         :param predicate: a boolean is expected here, so a bare pattern may stand here.
         :raises CypherSemanticError: the expression is invalid.
@@ -142,7 +142,7 @@ class ExpressionAnalysis(Base):
             self.mismatch(expression, kind, "Boolean for WHERE")
 
     def without_aggregates(self, expression: Expression, scope: Scope) -> str:
-        """The kind of an expression that is evaluated for each row."""
+        """Check an expression in which aggregates are forbidden, and return its kind."""
         before = self.aggregation
         self.aggregation = AggregateContext.MISPLACED
         kind = self.kind_of(expression, scope)
@@ -278,7 +278,7 @@ class ExpressionAnalysis(Base):
         return [left, right]
 
     def _check_operands(self, operator: str, *operands: tuple[Expression, str]) -> None:
-        """Check arithmetic or a concatenation. ``operands`` has both, with their kinds."""
+        """Type-check arithmetic or a concatenation. Each operand is (expression, kind)."""
         (_, left), (_, right) = operands
         if operator == "+":
             if left != ANY and right != ANY:
@@ -373,7 +373,8 @@ class ExpressionAnalysis(Base):
         name, position = expression.name, expression.position
         if name.startswith(CATALOG_FUNCTIONS):
             self.uses_gds = True
-            # Record this function as a call of the procedure, which has the same effect.
+            # The function has the same effect as the procedure of that name, so record a procedure
+            # call.
             if name == PROJECT:
                 self.called.add(name)
         if name in AGGREGATES:
@@ -459,7 +460,7 @@ class ExpressionAnalysis(Base):
                 position,
             )
 
-    # ------------------------------------------------------------------ bodies with a variable
+    # --- expressions that declare local variables -------------------------------------------------
 
     def _bodies(
         self,
@@ -485,7 +486,7 @@ class ExpressionAnalysis(Base):
         return kind
 
     def _body(self, expression: Expression | None, scope: Scope, predicate: bool = False) -> str:
-        """The kind of an expression that is evaluated for each element of a list."""
+        """Check an expression that is evaluated for each list element, and return its kind."""
         if expression is None:
             return ANY
         before = self.aggregation
@@ -597,12 +598,12 @@ class ExpressionAnalysis(Base):
 
 
 def _asked(kind: str) -> str:
-    """The kind of an argument, in the spelling of error messages."""
+    """Format an expected argument type for an error message."""
     return "List<Any>" if kind == "list" else shown(kind)
 
 
 def is_volatile_builtin(name: str) -> bool:
-    """Whether one of Cypher's own functions, which have no namespace, differs from call to call."""
+    """Whether ``name`` is a nondeterministic built-in without a namespace, such as ``rand``."""
     function = None if "." in name else find_function(name)
     return function is not None and function.volatile
 

@@ -161,7 +161,7 @@ class PatternAnalysis(ExpressionAnalysis):
     # ------------------------------------------------------------------ CREATE, MERGE
 
     def create_patterns(self, patterns: tuple[PathPattern, ...], scope: Scope, clause: str) -> None:
-        """Check what CREATE or MERGE makes and add its variables to ``scope``."""
+        """Check the patterns of CREATE or MERGE, and add their variables to ``scope``."""
         for path in patterns:
             if path.shortest is not None or path.selector is not None:
                 self.fail(
@@ -269,7 +269,7 @@ class PatternAnalysis(ExpressionAnalysis):
         self.aggregation = before
 
     def _remark_on_part(self, part: NodePattern | RelationshipPattern) -> None:
-        """Note the labels, types and keys that a pattern asks for, which may turn out unknown."""
+        """Record a pattern's labels, types and keys, to warn later if the graph lacks them."""
         is_node = isinstance(part, NodePattern)
         kind = "node" if is_node else "relationship"
         for name in part.labels if isinstance(part, NodePattern) else part.types:
@@ -284,7 +284,7 @@ class PatternAnalysis(ExpressionAnalysis):
                 self.remark("key", key, part.position)
 
     def remark_on_match(self, clause: Match, scope: Scope) -> None:
-        """Note a MATCH's disconnected patterns, its hints, and its shortest-path searches."""
+        """Record remarks on a MATCH's disconnected patterns, hints and shortest-path searches."""
         groups = _connected(clause.patterns) if len(clause.patterns) > 1 else []
         if len(groups) > 1:
             self.remark("product", " and ".join(groups), clause.position)
@@ -314,7 +314,7 @@ class PatternAnalysis(ExpressionAnalysis):
     # ------------------------------------------------------------------ searches with lambdas
 
     def bind_total(self, relationship: RelationshipPattern, scope: Scope) -> None:
-        """Declare the variable that takes the weight of a path."""
+        """Declare the variable that receives the total weight of a weighted shortest path."""
         search = relationship.search
         if search is not None and search.total is not None:
             self.bind(scope, search.total, ANY, relationship.position)
@@ -322,9 +322,9 @@ class PatternAnalysis(ExpressionAnalysis):
     def check_search(
         self, path: PathPattern, relationship: RelationshipPattern, scope: Scope
     ) -> None:
-        """Check filter and weight of a relationship of the path.
+        """Check the filter and weight lambdas of a variable-length relationship.
 
-        They are evaluated during the search, so the variables that it binds are not in scope.
+        They are evaluated during the search, so the search's result variables are not in scope.
         """
         search, test = relationship.search, relationship.filter
         weight = None if search is None else search.weight
@@ -434,7 +434,7 @@ class PatternAnalysis(ExpressionAnalysis):
 
 
 def names_in(pattern: PathPattern) -> Iterator[tuple[str, int]]:
-    """The variables of the nodes and relationships of a pattern, with their places."""
+    """Yield (name, text offset) for the variables of a pattern's nodes and relationships."""
     for node in pattern.nodes:
         if node.variable is not None:
             yield node.variable, node.position
@@ -449,7 +449,10 @@ def names_in(pattern: PathPattern) -> Iterator[tuple[str, int]]:
 
 
 def _connected(patterns: tuple[PathPattern, ...]) -> list[str]:
-    """Group the patterns by shared variables, and return a name for each group, for a message."""
+    """Describe each connected group of patterns, for the warning about a Cartesian product.
+
+    Patterns are connected if they share a variable.
+    """
     groups: list[set[str]] = []
     nameless = 0
     for path in patterns:

@@ -77,7 +77,7 @@ class ProjectionAnalysis(PatternAnalysis):
                 keys.add(item.expression)
         if aggregating and projection.star:
             keys.update(Variable(name) for name in columns if name in scope)
-        # Variables from around a subquery are the same for all of its rows.
+        # Variables imported into a subquery are constant in it, so they count as grouping keys.
         keys.update(Variable(name) for name in imported if name not in columns)
         for item in aggregating:
             self._check_grouping(item.expression, keys, _NO_NAMES, scope)
@@ -278,7 +278,10 @@ def _patterns_of(expression: Expression) -> tuple[syntax.PathPattern, ...]:
 
 
 def _names_used(expression: Expression, scope: Scope) -> Iterable[tuple[str, int]]:
-    """Variables of ``scope`` that this very node refers to, with their places."""
+    """Yield (name, text offset) for the variables that an expression uses directly.
+
+    This includes variables of ``scope`` in its patterns or subquery, but not those in its operands.
+    """
     if isinstance(expression, Variable):
         yield expression.name, expression.position
     for pattern in _patterns_of(expression):

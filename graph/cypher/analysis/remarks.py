@@ -5,8 +5,8 @@ syntax or an unbounded search. Others depend on the graph, and are checked when 
 whether a label, type or property key exists, whether a hinted index exists, and whether the plan
 has a Cartesian product.
 
-A graph never forgets a name, so a remark is dropped once its name exists. A statement whose names
-all exist has no further cost.
+Names are never removed from a graph, so a remark about an unknown name is dropped for good once
+that name exists. A statement whose names all exist needs no further checks.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ REMARKS_MAX: Final = 100
 
 
 class Remark(NamedTuple):
-    """A remark on a query: its kind, the name that it is about, and its place."""
+    """A potential notification: its kind, the name that it concerns, and its text offset."""
 
     kind: str
     subject: str
@@ -33,7 +33,7 @@ class Remark(NamedTuple):
 
 
 def hinted(kind: str, label: str, keys: tuple[str, ...]) -> str:
-    """The description of an index in a remark on a hint."""
+    """Describe the index that a hint names, for use in a remark."""
     return f"{kind} index on :{label}({dotted(', '.join(keys))})"
 
 
@@ -41,7 +41,10 @@ _OLD_ALTERNATIVES: Final = re.compile(r"\|\s*:")
 
 
 def old_alternatives(text: str) -> Iterator[Remark]:
-    """Yield a remark for each ``[:A|:B]``, which the tree does not tell from ``[:A|B]``."""
+    """Yield a remark for the first use of the deprecated syntax ``[:A|:B]``.
+
+    This scans the text, because the syntax tree is the same as for ``[:A|B]``.
+    """
     if _OLD_ALTERNATIVES.search(text) is None:
         return
     before = ""

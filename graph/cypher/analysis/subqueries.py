@@ -78,7 +78,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
 
     @abstractmethod
     def query(self, query: Query, imported: Scope, place: QueryPosition) -> tuple[str, ...]:
-        """Check a query that stands in ``place`` and sees ``imported``, and return its columns."""
+        """Check a query with the outer variables ``imported``, and return its columns."""
 
     @abstractmethod
     def check_clause(self, clause: Clause) -> None:
@@ -154,7 +154,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
             self.bind(scope, clause.transactions.status, "map", clause.position)
 
     def begin_part(self, part: SingleQuery) -> tuple[Clause, ...]:
-        """Apply a part's importing WITH, if it has one, and return the remaining clauses."""
+        """Apply a UNION branch's importing WITH, if any, and return the remaining clauses."""
         around = self._around
         if self.place is not QueryPosition.CALL or around is None:
             return part.clauses
@@ -193,7 +193,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
                     )
 
     def check_shadowing(self, clause: With) -> None:
-        """Variables from outside are constants of a subquery: WITH cannot replace them."""
+        """Refuse a WITH that redefines a variable imported from the outer query."""
         if clause.word == REPLACING:
             return
         for item in clause.projection.items:

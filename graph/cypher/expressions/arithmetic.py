@@ -45,7 +45,7 @@ __all__ = [
     "both_valid",
 ]
 
-# Rows up to which a loop over Python values beats NumPy (measured: the break-even is near 6).
+# Up to this many rows, a Python loop is faster than NumPy (measured: the break-even is near 6).
 _SMALL_ROWS = 4
 INT_MIN = -(2**63)
 # Products whose float estimate stays below this cannot overflow, whatever the rounding.
@@ -112,7 +112,10 @@ _JOINED_KINDS = {"+": (Kind.STRING, Kind.INT), "||": (Kind.STRING,)}
 
 
 def both_valid(a: Vector, b: Vector, length: int) -> BoolArray | None:
-    """Where both operands, one of which may be a constant of length 1, are not null."""
+    """Return the mask of rows in which neither operand is null. None stands for all rows.
+
+    One operand may be a constant of length 1.
+    """
     if a.valid is None and b.valid is None:
         return None
     if a.valid is None or b.valid is None:
@@ -126,7 +129,7 @@ def both_valid(a: Vector, b: Vector, length: int) -> BoolArray | None:
 def _calculated(
     operator: str, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector:
-    """``left operator right``; either may be a constant of length 1."""
+    """Apply an arithmetic operator to two vectors. Either may be a constant of length 1."""
     if (isinstance(left, NestedVector) or isinstance(right, NestedVector)) and (
         lists := counted_lists(_appended(operator, left, right, length), context)
     ):
@@ -194,8 +197,8 @@ def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | 
     if operator == "||":
         return None  # the scalar path raises the error
     if operator == "^":
-        # NumPy's power differs from C's in the last digit on some machines; agree with the
-        # scalar path, which is C's.
+        # On some machines, NumPy's power differs from C's in the last digit. Use the scalar path,
+        # which calls C's, so that results agree.
         return None
     with np.errstate(all="ignore"):
         if left.kind is Kind.INT and right.kind is Kind.INT:
@@ -271,7 +274,7 @@ class NegateNode(Compiled):
 
 
 class PlusNode(Compiled):
-    """``+operand``: the operand, which must be a number."""
+    """Evaluates unary plus, which returns its operand after checking that it is a number."""
 
     __slots__ = ("operand_node",)
 

@@ -1,4 +1,4 @@
-"""Leaves and access: literals, parameters, variables, properties, labels, IS NULL.
+"""Evaluates literals, parameters, variables, property access, label tests and IS NULL.
 
 Reading a property of a NODE or RELATIONSHIP vector is one gather from the store for the whole
 chunk. The fields of maps and dates are also read for a whole column at once. Other values are
@@ -77,7 +77,7 @@ class LiteralNode(Compiled):
 
 
 class ParameterNode(Compiled):
-    """``$name``: one value for the run, which may be given as a vector of length 1."""
+    """Evaluates the parameter ``$name``. Its value may be passed as a vector of length 1."""
 
     __slots__ = ("name",)
 
@@ -137,7 +137,7 @@ class ConstantFold(Compiled):
 
 
 class VariableNode(Compiled):
-    """A column of the chunk."""
+    """Evaluates a variable, by returning the chunk's column of that name."""
 
     __slots__ = ("name",)
 
@@ -166,7 +166,7 @@ class PropertyNode(Compiled):
 
 
 def property_vector(subject: Vector, key: str, context: Context) -> Vector:
-    """``subject.key`` for a whole vector."""
+    """Evaluate the property access ``subject.key`` for a whole vector."""
     kind = subject.kind
     if kind is Kind.NODE or kind is Kind.RELATIONSHIP:
         root = context.root
@@ -185,7 +185,7 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
     if isinstance(subject, TemporalVector) and (part := component_vector(subject, key)) is not None:
         return part
     values = boxed(subject)
-    # A column of maps, as UNWIND of a list of maps makes, is read without a loop in Python.
+    # Fast path for a column of maps, such as UNWIND produces. It needs no Python loop.
     with suppress(TypeError):
         return tighten(list(map(dict.get, values, itertools.repeat(key))))
     entities = tighten(values) if kind is Kind.OBJECT else subject
@@ -219,7 +219,7 @@ def check_alive(subject: Vector, concerned: BoolArray, context: Context) -> None
 
 
 def property_of(value: Any, key: str, context: Context) -> Any:
-    """``value.key`` of one value.
+    """Evaluate the property access ``value.key`` for a single value.
 
     Raises:
         CypherTypeError: the value has no properties.
@@ -302,7 +302,7 @@ class HasLabelsNode(Compiled):
 
 
 def type_names(ids: IntArray, context: Context) -> list[str | None]:
-    """The types of relationships, each name looked up once."""
+    """Return the type name of each relationship, including those this statement has deleted."""
     types = context.root.relationship_types(ids).tolist()
     names = {type: context.root.type_name(type) for type in set(types) if type >= 0}
     deleted = context.deleted_relationships

@@ -1,7 +1,7 @@
-"""A Bloom filter for pairs of a list's number and a value, with one hash function.
+"""A Bloom filter with one hash function, for the (list number, value) pairs of an IN test.
 
-Most values that IN tests are not members. The filter rejects them in a few passes over their
-integers and ids, so that only the rest must be looked up.
+Most tested values are not in the list. The filter rejects them in a few vectorized passes over
+their integer and id fields, so that only the rest need a lookup.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["BloomFilter"]
 
-# The one-byte slots per member, the minimum number of slots, and the log2 of the maximum.
+# The filter's size in one-byte slots: slots per member, the minimum, and log2 of the maximum.
 _SLOTS_PER_MEMBER, _SLOTS_MIN, _SLOT_BITS_MAX = 16, 1 << 15, 22
 # Fibonacci hashing multiplies by 2**64 divided by the golden ratio.
 _FACTOR = np.uint64(0x9E3779B97F4A7C15)
@@ -58,7 +58,7 @@ class BloomFilter:
 
 
 def _integers(values: Vector) -> tuple[Any, list[IntArray]]:
-    """The keys and kinds of a vector's fields, and those fields that are integers or ids."""
+    """Return a vector's layout (its keys and field kinds), and its integer and id columns."""
     keys, fields = (
         (values.keys, values.fields) if isinstance(values, StructVector) else ((), [values])
     )

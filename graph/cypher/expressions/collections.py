@@ -1,4 +1,4 @@
-"""Lists and maps: literals, projection, index and slice."""
+"""Evaluates list and map literals, map projections, indexing and slicing."""
 
 from __future__ import annotations
 
@@ -233,7 +233,7 @@ def _indexed(subject: Vector, index: Vector, length: int) -> Vector | None:
 def _property_of_each(
     entities: Vector, keys: list[str], distinct: set[str], context: Context
 ) -> Vector:
-    """Read each row's own property key from its entity. No entity is null."""
+    """Evaluate ``entity[key]`` where the key differs by row. No entity may be null."""
     root = context.root
     reader = root.node_reader if entities.kind is Kind.NODE else root.relationship_reader
     readers = {key: reader(key) for key in distinct}
@@ -244,7 +244,7 @@ def _property_of_each(
 
 
 def element_of(value: Any, key: Any, context: Context) -> Any:
-    """``value[key]`` of one value."""
+    """Evaluate ``value[key]`` for a single list, map or entity."""
     if value is None or key is None:
         return None
     if isinstance(value, list) or type(value) is tuple:
@@ -266,7 +266,7 @@ def element_of(value: Any, key: Any, context: Context) -> Any:
 
 
 class SliceNode(Compiled):
-    """``subject[start..stop]``; null if an end that is given is null."""
+    """Evaluates the slice ``subject[start..stop]``. A null bound gives null."""
 
     __slots__ = ("start", "stop", "subject")
 
@@ -296,12 +296,12 @@ class SliceNode(Compiled):
         return objects(counted((slice_of(*row) for row in rows), context))
 
 
-# Stands for an end of a slice that is not given.
+# A sentinel for an omitted slice bound, as in ``list[2..]``.
 OPEN_END: Any = object()
 
 
 def slice_of(value: Any, start: Any, stop: Any) -> list[Any] | None:
-    """``value[start..stop]`` of one value."""
+    """Evaluate the slice ``value[start..stop]`` for a single value."""
     if value is None or start is None or stop is None:
         return None
     return list(semantics.as_list(value)[_end(start) : _end(stop)])

@@ -1,8 +1,9 @@
 """Vectorised comparison: ``= <> < <= > >=``, chains of them, and string predicates.
 
 Typed pairs (numbers, booleans, nodes, relationships, strings) are compared by NumPy or by a tight
-loop; everything else pair by pair with ``semantics``. An INT meets a FLOAT as a float only while
-every integer is exact as one (below 2^53): Cypher compares the numbers, not their roundings.
+loop; everything else pair by pair with ``semantics``. An INT vector is converted to floats for
+comparison with a FLOAT vector only if that is exact (up to 2^53), because Cypher compares the
+unrounded numbers.
 """
 
 from __future__ import annotations
@@ -76,7 +77,10 @@ def _unequal(a: Any, b: Any, work: Work | None = None) -> bool | None:
 
 
 def _strictly(a: Any, order: int | None, wanted: int) -> bool | None:
-    """Evaluate ``<`` or ``>`` from an order. Equal points and equal durations give null."""
+    """Evaluate ``<`` or ``>`` from the result ``order`` of a three-way comparison.
+
+    Equal points and equal durations give null.
+    """
     if order is None or (order == 0 and isinstance(a, (Point, Duration))):
         return None
     return order == wanted
@@ -185,7 +189,7 @@ def compare_vectors(
 
 
 def junction(truths: Sequence[Vector], *, conjunction: bool) -> Vector:
-    """AND or OR of BOOL vectors, three-valued."""
+    """Combine BOOL vectors with AND (if ``conjunction``) or OR, in three-valued logic."""
     nulls = np.array([truth.null_mask() for truth in truths])
     decided = ((np.array([truth.data for truth in truths]) != conjunction) & ~nulls).any(axis=0)
     valid = decided | ~nulls.any(axis=0) if nulls.any() else None
@@ -193,7 +197,7 @@ def junction(truths: Sequence[Vector], *, conjunction: bool) -> Vector:
 
 
 def _nested_equal(left: Vector, right: Vector, length: int, context: Context) -> Vector | None:
-    """``left = right`` by fields or by elements; None if it must run row by row."""
+    """Compare two columns of lists or maps for equality; None if that cannot be vectorized."""
     if not isinstance(left, NestedVector):
         left, right = right, left
     if not isinstance(left, NestedVector) or length < NESTED_ROWS_MIN:
@@ -237,7 +241,10 @@ def _moments(operator: str, left: TemporalVector, right: TemporalVector) -> Vect
 
 
 def not_null(left: Vector, right: Vector, length: int) -> BoolArray | None:
-    """Where two STRING vectors, either of which may be a constant, are both not null."""
+    """Return the mask of rows in which neither string is null. None stands for all rows.
+
+    Either vector may be a constant of length 1.
+    """
     if None not in left.data.tolist() and None not in right.data.tolist():
         return None
     missing = left.null_mask() | right.null_mask()

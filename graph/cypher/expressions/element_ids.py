@@ -16,7 +16,10 @@ _NOBODY = -1
 
 
 class NumbersAsked(Compiled):
-    """Converts element ids, also in lists, to numbers; -1 if not valid for this database."""
+    """Converts element id strings, or lists of them, to numeric entity ids.
+
+    An element id that is not valid for this database becomes -1.
+    """
 
     __slots__ = ("inner", "kind")
 
@@ -32,7 +35,7 @@ class NumbersAsked(Compiled):
 
 
 def numbers_asked(value: Any, kind: Kind, database: str) -> Any:
-    """Convert one element id, or a list of them, to the numbers of entities."""
+    """Convert an element id string, or a list of them, to numeric entity ids."""
     if value is None:
         return None
     if type(value) is str:

@@ -1,8 +1,8 @@
 """The compiler from syntax trees of expressions to ``Compiled`` objects.
 
 ``compile_expression`` is called once per plan, ``evaluate`` once per chunk; see ``evaluation.py``
-for what a compiled expression is, and the other files of this folder for the operations. Whatever
-is computed of literals and parameters alone is wrapped so that a run computes it once.
+for what a compiled expression is, and the other files of this folder for the operations. A
+subexpression that uses only literals and parameters is computed once per run.
 
 Aggregations and patterns do not belong here: the planner replaces them by variables that stand for
 columns of its operators before it compiles (``trees.substitute``).
@@ -225,8 +225,8 @@ def compile_equated(
 ) -> tuple[Compiled, Compiled]:
     """Compile the two operands of an equality test or of IN.
 
-    Element ids are compared by the numbers in them: that is fast, and an id in the form of older
-    versions is found as well (``rayft.graph.values.element_ids``).
+    Element ids are compared by the numeric ids that they contain. That is fast, and also matches
+    ids in the format of older releases (``rayft.graph.values.element_ids``).
     """
     kinds = _element_id_of(left, left_scope), _element_id_of(right, right_scope)
     match kinds:
@@ -335,7 +335,7 @@ def _fallback(expression: syntax.Fallback, scope: Scope) -> Compiled:
 
 
 def _lambda_names(expression: syntax.Expression) -> frozenset[str]:
-    """The outer variables that the bodies of a binding expression use."""
+    """The outer variables that a comprehension, quantifier or ``reduce`` uses."""
     names: frozenset[str] = frozenset()
     for child in children(expression):
         names |= variables_in(child)

@@ -1,4 +1,4 @@
-"""Evaluates a second expression for the rows for which a first one fails.
+"""Evaluates an expression, and uses a fallback expression for the rows in which it fails.
 
 An error aborts the evaluation of a whole chunk, so the failing rows must then be searched for. The
 search begins with the innermost operands. The usual cause is an operand of the wrong type. One type
@@ -38,14 +38,14 @@ _SPLIT_PARTS = 16
 _SINGLY_ROWS_MAX = 128
 _CONTAINERS: dict[type, str] = {dict: "map", list: "list", tuple: "list"}
 _TRUTHS = (bool, list, type(None))  # the types that a filter accepts as a predicate
-# Equal values of one of these types behave alike, whereas 0.0 and -0.0 do not.
+# Types whose equal values are interchangeable. Floats are not among them: 0.0 equals -0.0.
 _EXACT = (bool, int, str, type(None))
 _ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 _CONDITIONAL = (s.Case, s.Comparison, s.ListComprehension, s.MapProjection, s.Quantifier)
 
 
 class FallbackNode(Compiled):
-    """Evaluates a ``syntax.Fallback``."""
+    """Evaluates an expression, and a fallback expression for the rows in which it fails."""
 
     __slots__ = ("first", "names", "otherwise")
 
@@ -65,7 +65,7 @@ class FallbackNode(Compiled):
 
 
 class PredicateFallbackNode(FallbackNode):
-    """Evaluates a fallback with ``is_predicate``.
+    """Evaluates a filter predicate, and uses a default result for the rows in which it fails.
 
     After an error, entities with equal properties are evaluated only once.
     """
@@ -97,7 +97,7 @@ class PredicateFallbackNode(FallbackNode):
         return Vector(Kind.BOOL, mask[equals])
 
     def _first_equals(self, chunk: Chunk, context: Context) -> IntArray:
-        """For each row, the first row for which the first expression reads the same values."""
+        """Map each row to the first row that is known to give the predicate the same inputs."""
         if not self.names and not self.volatile:
             return np.zeros(chunk.length, np.int64)
         if not self.properties or any(v.kind not in _ENTITIES for v in chunk.columns.values()):
@@ -116,15 +116,15 @@ class PredicateFallbackNode(FallbackNode):
 
 
 def _truths(values: Vector, default: bool) -> BoolArray:
-    """The values as a filter sees them, with ``default`` for those that are no predicates."""
+    """Convert values to a filter's booleans. A value of an invalid type gives ``default``."""
     truths = [v is True or (bool(v) if type(v) in _TRUTHS else default) for v in boxed(values)]
     return np.array(truths, np.bool_)
 
 
 def _equality_keys(values: list[object]) -> list[object]:
-    """A hashable key for each value. Values with equal keys behave alike."""
+    """Return a hashable key for each value. Values with equal keys are interchangeable."""
     types = {*map(type, values)}
-    if types.issubset(_EXACT) and not types >= {bool, int}:  # Python takes True for 1
+    if types.issubset(_EXACT) and not types >= {bool, int}:  # in Python, True == 1
         return values
     return [(type(v), v) if type(v) in _EXACT else row for row, v in enumerate(values)]
 

@@ -38,7 +38,7 @@ _UNKNOWN = -2
 
 
 def given_names(value: Any) -> tuple[str, ...]:
-    """The labels or types that the value of ``$(...)`` names, each once, in order.
+    """Return the distinct labels or types that a dynamic label ``$(value)`` names, in order.
 
     Raises:
         CypherTypeError: it is neither a string nor a list of strings, or a name is empty.
@@ -65,7 +65,7 @@ def rows_by_names(values: Iterable[Any]) -> dict[tuple[str, ...], IntArray]:
 
 
 class _EntityColumn(Protocol):
-    """A column of ids, none of them null, that can be asked for labels or types."""
+    """A column of non-null entities that can be tested for labels or relationship types."""
 
     def known(self, name: str) -> bool: ...
     def has(self, name: str) -> BoolArray: ...
@@ -167,7 +167,7 @@ class _Virtual:
 
 
 class MatchesLabelsNode(Compiled):
-    """``subject:term``; null where the subject is null."""
+    """Evaluates a label expression such as ``n:A|B&!C``. A null subject gives null."""
 
     __slots__ = ("names", "subject", "test")
 
@@ -234,7 +234,7 @@ class MatchesLabelsNode(Compiled):
 def _has_names(
     entities: _EntityColumn, names: tuple[str, ...], every: bool, length: int, context: Context
 ) -> BoolArray:
-    """Which entities have all of the labels or types, or without ``every`` any of them."""
+    """Test which entities have all of ``names`` (if ``every``) or at least one of them."""
     known = [name for name in names if entities.known(name)]
     if every and len(known) < len(names):
         return np.zeros(length, dtype=np.bool_)

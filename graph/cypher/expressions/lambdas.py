@@ -1,10 +1,10 @@
 """Comprehensions, quantifiers and reduce: expressions that bind a variable to list elements.
 
-The lists of a chunk are laid end to end and become the column of the bound variable; the other
-columns that the body uses are repeated to match. So a body is evaluated for the elements of all
-rows at once, in pieces of at most ``PIECE_ROWS``, and nested comprehensions are vectorised as well.
-``reduce`` goes by element position, all rows together, unless it only adds numbers up. A call in a
-body that does not use the bound variable has one value for all elements of a row, and
+The lists of a chunk are flattened into one column for the loop variable; the other columns that the
+body uses are repeated to match. So a body is evaluated for the elements of all rows at once, in
+pieces of at most ``PIECE_ROWS``, and nested comprehensions are vectorised as well. ``reduce``
+processes the first element of every row, then the second, and so on, unless it only sums numbers. A
+call in a body that does not use the bound variable has one value for all elements of a row, and
 ``OncePerRow`` computes it once.
 """
 
@@ -63,7 +63,7 @@ __all__ = [
 PIECE_ROWS = CHUNK_ROWS
 # If the absolute values of some integers add up to less than this, no partial sum overflows.
 _SAFE_SUM = 2.0**62
-# From this mean list length on, it pays to find the rows that share the same list.
+# The minimum mean list length at which it is worth detecting rows that share the same list.
 _SHARED_SIZE_MIN = 8
 
 
@@ -143,7 +143,7 @@ class OncePerRow(Compiled):
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         rows = chunk.columns[ROW_COLUMN].data
-        begins = np.ones(len(rows), dtype=np.bool_)  # elements of one row stand side by side
+        begins = np.ones(len(rows), dtype=np.bool_)  # the elements of one row are adjacent
         np.not_equal(rows[1:], rows[:-1], out=begins[1:])
         count = int(begins.sum())
         if count == chunk.length:
@@ -155,7 +155,8 @@ class OncePerRow(Compiled):
 class OncePerList(Compiled):
     """Evaluates an expression once for each group of rows in which its variables are identical.
 
-    Rows are grouped only if they share long lists.
+    This avoids repeated work on a long list that many rows share. Without such lists, rows are not
+    grouped.
     """
 
     __slots__ = ("inner", "names")
@@ -285,7 +286,7 @@ class QuantifierNode(Compiled):
             np.add.at(trues, rows[true], 1)
             if valid is not None:
                 np.add.at(nulls, rows[~valid], 1)
-        # Nulls do not matter where other elements have decided, as in ``quantify``.
+        # As in ``quantify``, nulls do not matter if the other elements determine the result.
         decided = trues + nulls < lists.sizes if name == "all" else trues > (name == "single")
         found = trues == 1 if name == "single" else decided == (name == "any")
         known = decided | (nulls == 0) if nulls.any() else None
@@ -323,7 +324,7 @@ class ReduceNode(Compiled):
         names: frozenset[str],
         is_linear: bool = False,
     ) -> None:
-        """``is_linear`` says that the body reads the accumulator only once."""
+        """Create the node. ``is_linear`` says that the body reads the accumulator only once."""
         super().__init__(initial, source, body)
         self.terms = _terms(body, accumulator) if is_linear and not body.volatile else None
         self.constant = False
@@ -386,7 +387,10 @@ class ReduceNode(Compiled):
     def _joined(
         self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
     ) -> Vector | None:
-        """Concatenate all terms at once if the body only appends to an empty list; else None."""
+        """Evaluate ``reduce(acc = [], x IN list | acc + term)`` as a single concatenation.
+
+        Returns None if this fast path does not apply.
+        """
         body = self.body
         if not isinstance(body, ArithmeticNode) or self.terms != [(1, body.right)]:
             return None
@@ -409,7 +413,10 @@ class ReduceNode(Compiled):
     def _summed(
         self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
     ) -> Vector | None:
-        """Add up the terms of all elements in order; None unless they are numbers of one type."""
+        """Evaluate a ``reduce`` that only adds and subtracts terms, as a vectorized sum.
+
+        Returns None unless the terms are numbers of one type, and no integer sum can overflow.
+        """
         if not self.terms or initial.kind not in (Kind.INT, Kind.FLOAT):
             return None
         sums, valid = None, ~initial.null_mask()

@@ -1,4 +1,4 @@
-"""Three-valued logic and choice: AND, OR, XOR, NOT, CASE, coalesce.
+"""Evaluates AND, OR, XOR and NOT with three-valued logic, and CASE and ``coalesce``.
 
 AND and OR evaluate an operand only for the rows that the operands before it have not decided;
 CASE evaluates a branch only for the rows that take it. So ``x <> 0 AND 10 / x > 1`` and ``CASE
@@ -46,7 +46,7 @@ _VALUE_CODES = (ENTITY_NOT_FOUND, "Neo.ClientError.Procedure.ProcedureCallFailed
 
 
 def as_bools(vector: Vector) -> tuple[BoolArray, BoolArray | None]:
-    """Return the masks of true and of non-null values. The second may be None without nulls.
+    """Return a mask of true values and a mask of non-null values (None stands for all rows).
 
     Raises:
         CypherTypeError: an element is neither a boolean nor null.
@@ -66,7 +66,7 @@ def as_bools(vector: Vector) -> tuple[BoolArray, BoolArray | None]:
 
 
 def true_rows(vector: Vector) -> BoolArray:
-    """Where a predicate holds: null counts as false.
+    """Return the mask of rows in which a predicate is true. Null counts as false.
 
     Raises:
         CypherTypeError: an element is neither a boolean nor null.
@@ -75,7 +75,7 @@ def true_rows(vector: Vector) -> BoolArray:
 
 
 def accepted_rows(vector: Vector) -> BoolArray:
-    """Where a predicate's value is true (neither false nor null), or a list that has elements."""
+    """Return the mask of rows that a filter accepts: those with true or a non-empty list."""
     if vector.kind is Kind.BOOL:
         return vector.data if vector.valid is None else vector.data & vector.valid
     if vector.kind is Kind.OBJECT:
@@ -119,7 +119,7 @@ class JunctionNode(Compiled):
         length = chunk.length
         decided = np.zeros(length, dtype=np.bool_)
         unknown: BoolArray | None = None
-        rows: IntArray | None = None  # the undecided rows, once there are decided ones
+        rows: IntArray | None = None  # the rows whose result is still open; None means all
         part = chunk
         for operand in self.operands:
             true, valid = as_bools(operand.evaluate(part, context))
@@ -177,7 +177,7 @@ class ChainNode(Compiled):
 
 
 class XorNode(BinaryNode):
-    """``left XOR right``: null if either is."""
+    """Evaluates ``left XOR right``. The result is null if either operand is null."""
 
     __slots__ = ()
 

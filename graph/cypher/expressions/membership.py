@@ -26,14 +26,14 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["MemberSet", "MembershipNode", "is_member"]
 
-# Values of these types are their own group keys.
+# Values of these types serve directly as hash keys, without ``semantics.group_key``.
 _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
 # Up to this many members, comparing a column with each is faster than a lookup.
 _COMPARED_MEMBERS_MAX = 24
 
 
 class MemberSet:
-    """A list prepared for IN, as a set of group keys.
+    """The list of an IN test as a hash set of group keys (``semantics.group_key``).
 
     Comparing group keys gives the same result as ``=``, except for NaN and null. So only the lists
     and maps that contain NaN or null are compared with ``equals``.
@@ -108,7 +108,7 @@ class MemberSet:
 
 
 class MembershipNode(BinaryNode):
-    """``left IN right``. A list that is one constant is hashed once per run."""
+    """Evaluates ``left IN right``. A constant list is hashed once per run."""
 
     __slots__ = ()
 
@@ -218,14 +218,14 @@ def _among(values: IntArray, members: IntArray) -> BoolArray:
 
 
 def _members(items: Any, context: Context) -> tuple[MemberSet | None]:
-    """The prepared list, boxed so that a null list can be cached as well."""
+    """Build the hash set of a list, wrapped in a tuple so that a null list can be cached too."""
     if items is None:
         return (None,)
     return (MemberSet(semantics.as_list(items), context.deadline_check),)
 
 
 def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -> bool | None:
-    """``value IN items`` for one row: ``any(equals)``, three-valued."""
+    """Evaluate ``value IN items`` for one row by linear search, with three-valued logic."""
     if items is None:
         return None
     if type(value) is str and type(items) is list:  # a string equals nothing of another type

@@ -35,7 +35,7 @@ __all__ = ["members_by_columns"]
 
 # The number of element comparisons that cost the same as one lookup.
 _COMPARED_PER_ROW = 6
-# The memory of one pair in the tables of an index.
+# The memory that an ``_ElementIndex`` needs for one (list number, element) pair.
 _PAIR_BYTES = 40
 # A lookup adds its pair to the index even if the pair is not a member. The index is rebuilt once
 # these non-members outnumber the members by this margin.
@@ -144,8 +144,8 @@ class _ElementIndex:
 
     def __init__(self, table: ListTable) -> None:
         self.table, self._grouper = table, Grouper(2, keeps_keys=False)
-        self._is_entered, self._has_null = np.zeros((2, len(table.sizes)), np.bool_)  # by list
-        self._is_member = np.zeros(0, np.bool_)  # by group
+        self._is_entered, self._has_null = np.zeros((2, len(table.sizes)), np.bool_)  # per list
+        self._is_member = np.zeros(0, np.bool_)  # one flag per (list number, value) pair
         self._is_usable = True
         self._members = 0
         self._entities: _EntityMask | None = None
@@ -192,7 +192,7 @@ class _ElementIndex:
         return Vector(Kind.BOOL, found, ~unknown if unknown.any() else None)
 
     def _enter(self, numbers: IntArray, model: Vector, context: Context) -> bool:
-        """Enter the elements of some lists; False if they cannot be hashed."""
+        """Add the elements of the lists ``numbers`` to the index; False if they are unhashable."""
         for rows, elements in ListVector(numbers, self.table).pieces(itertools.repeat(CHUNK_ROWS)):
             context.deadline_check()
             self._members += len(rows)
@@ -216,7 +216,10 @@ class _ElementIndex:
 
 
 def _is_hashable(vector: Vector) -> bool:
-    """Whether no value contains a null or NaN. False if finding out would need Python objects."""
+    """Whether the values are known to contain no nested null or NaN.
+
+    Returns False if finding out would require creating Python objects.
+    """
     if not isinstance(vector, StructVector):
         return vector.kind is not Kind.OBJECT or isinstance(vector, TemporalVector)
     fields = vector.fields if vector.present is None else vector.take(vector.present).fields

@@ -3,7 +3,7 @@
 An operation whose other operands are constants is computed once for each distinct code, and its
 results are kept for the later chunks of the run, unless a write may change those constants.
 
-Equality and IN compare codes, and the tests for a part of a string search the stored bytes
+Equality and IN compare codes, and substring tests search the stored bytes
 (``storage/cells/heap_texts.py``).
 """
 
@@ -47,12 +47,12 @@ _FIRST_ROWS = 4_096
 
 
 def is_coded(vector: Vector) -> TypeGuard[TextVector]:
-    """Whether a vector is dictionary-encoded, and long enough for work on its codes to pay."""
+    """Whether a vector is dictionary-encoded, and long enough to be worth processing by codes."""
     return type(vector) is TextVector and len(vector.codes) >= CODED_ROWS_MIN
 
 
 def unless_null(passed: BoolArray, vector: TextVector) -> Vector:
-    """The outcomes of a test of each string, with null for null."""
+    """Turn the results of a string test into a BOOL vector that is null for null strings."""
     return Vector(Kind.BOOL, passed, None if vector.codes.all() else vector.codes != 0)
 
 
@@ -115,7 +115,7 @@ def in_case(vector: TextVector, case: Callable[[str], str]) -> TextVector | None
 def for_each_text(
     node: Compiled, vector: TextVector, operation: Operation, context: Context
 ) -> Vector:
-    """Apply an operation once to each distinct string. It must depend only on the string."""
+    """Apply an operation once per distinct string. Its result must depend only on that string."""
     if context.may_hold_entities(node.parameters):
         return _once_each(vector, operation)
     kept: _Results | None = context.cache.get((node, _Results))
@@ -129,7 +129,7 @@ def for_each_text(
 
 
 def _is_small(node: Compiled, vector: TextVector, context: Context) -> bool:
-    """Whether an operation has seen too few rows for a code table to pay off."""
+    """Count the rows that an operation has seen; return whether a cache is not yet worthwhile."""
     rows = context.cache[node, _is_small] = context.cache.get((node, _is_small), 0) + len(vector)
     return bool(rows < min(_FIRST_ROWS, 4 * vector.dictionary.code_count))
 

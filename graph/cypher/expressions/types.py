@@ -1,6 +1,6 @@
 """Evaluates the predicates ``IS :: type`` and ``IS NORMALIZED``.
 
-The elements of a typed vector have one type, so one answer serves them all.
+All elements of a typed vector have the same type, so the type is tested only once.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["IsNormalizedNode", "IsTypedNode"]
 
-# A value of each typed kind.
+# An example value of each vector kind, which is type-tested in place of the vector's elements.
 _EXAMPLES: dict[Kind, Any] = {
     Kind.BOOL: True,
     Kind.INT: 0,

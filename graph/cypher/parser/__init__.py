@@ -1,1 +1,1 @@
-"""Query text to syntax trees."""
+"""Parses query text into syntax trees."""

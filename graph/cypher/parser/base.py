@@ -1,8 +1,9 @@
 """The cursor over the tokens that all parts of the parser share.
 
-The parser never goes back: where a few tokens do not decide between two readings
-(``(a)-[...`` as a pattern or a subtraction, ``[x IN ...`` as a comprehension or a list), it asks
-``Brackets``, a table of matching brackets made once per text, so parsing stays linear.
+The parser avoids backtracking, so that parsing takes linear time. Sometimes a few tokens of
+lookahead are not enough: ``(a)-[...`` may be a pattern or a subtraction, and ``[x IN ...`` a
+comprehension or a list. The parser then consults ``Brackets``, a table of matching brackets that is
+built once per text.
 
 Two limits keep trees shallow, so that neither the parser nor anything that walks the tree later
 can run out of stack: nesting is counted while parsing (``DEPTH_MAX``), and the height of a finished
@@ -29,7 +30,7 @@ NUMBER_NAMES: Final = {"INF": math.inf, "INFINITY": math.inf, "NAN": math.nan}
 # frames. Python allows a thousand, of which the caller has used some.
 DEPTH_MAX: Final = 200
 
-# Keywords that are values wherever an expression may stand.
+# The keywords that are always literals in an expression.
 CONSTANTS: Final = frozenset({"FALSE", "NULL", "TRUE"})
 # These keywords are not read as names if the given symbol follows them.
 _CALLS: Final = {"ALL": "(", "CONTAINS": "(", "EXISTS": "({"}
@@ -91,10 +92,10 @@ class TokenCursor:
             self._brackets = Brackets(self.kinds)
         return self._brackets
 
-    # ------------------------------------------------------------------ steps
+    # --- consuming tokens -------------------------------------------------------------------------
 
     def accept(self, kind: str) -> bool:
-        """Step over a token of this kind if it is next."""
+        """Consume the next token if it has this kind, and return whether it did."""
         if self.kinds[self.at] == kind:
             self.at += 1
             return True
@@ -111,7 +112,7 @@ class TokenCursor:
         self.at += 1
 
     def accept_word(self, word: str) -> bool:
-        """Step over a word, given in upper case, that is not a keyword of the lexer."""
+        """Consume the next token if it is ``word``, which is upper-case and no lexer keyword."""
         at = self.at
         if self.kinds[at] == "NAME" and self.values[at].upper() == word:
             if self.tokens.text[self.starts[at]] == "`":
@@ -159,7 +160,7 @@ class TokenCursor:
         return kind in _OPERAND_BEGIN or kind in self.keyword_names
 
     def name(self, what: str) -> str:
-        """Step over the name of a variable; every word can be one."""
+        """Consume and return a variable name. Keywords are allowed as names."""
         at = self.at
         if self.kinds[at] not in ANY_NAMES:
             self.fail(what)
@@ -167,14 +168,14 @@ class TokenCursor:
         return self.record_variable(self.values[at])
 
     def property_path(self) -> str:
-        """Read a property key of an index, or the path ``key.key`` to a part of a property."""
+        """Parse the property key of an index, or a nested path such as ``address.city``."""
         keys = [self.any_name("a property key")]
         while self.accept("."):
             keys.append(self.any_name("a property key"))
         return joined_path(keys)
 
     def any_name(self, what: str) -> str:
-        """Step over a name where every word is allowed: label, type, property key, alias."""
+        """Consume and return a label, type, property key or alias. Keywords are allowed."""
         at = self.at
         if self.kinds[at] not in ANY_NAMES:
             self.fail(what)
@@ -204,7 +205,7 @@ class TokenCursor:
         return Parameter(self.values[at], position=self.starts[at])
 
     def number_at(self) -> int | None:
-        """Step over an unsigned integer if one is next, else ``None``."""
+        """Consume and return the next token if it is an unsigned integer; else return None."""
         if self.kinds[self.at] != "INTEGER":
             return None
         value = self.values[self.at]

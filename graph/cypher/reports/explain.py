@@ -45,7 +45,7 @@ _NAMES: dict[type, str] = {
     p.Update: "SetProperty",
     p.CountStore: "NodeCountFromCountStore",
 }
-# Arguments beyond this many characters are cut: a plan must not repeat a query of a mebibyte.
+# An operator's details are truncated to this length, so that a plan does not repeat a huge query.
 _DETAILS_CHARS_MAX = 2_000
 # The maximum depth of the operator tree. Each operator adds two levels (a map and a list), and a
 # value for a client may have at most 128 levels. The table in ``string-representation`` still shows
@@ -61,7 +61,7 @@ def describe(
     literals: Mapping[str, Any],
     profile: Profile | None = None,
 ) -> dict[str, Any]:
-    """The plan as nested maps; ``profile``: the measurements of a run.
+    """Describe a plan as nested maps, with the measurements of ``profile`` if it is given.
 
     ``literals`` maps each parameter that replaced a literal to that literal's value.
     """
@@ -90,7 +90,7 @@ def describe(
 
 
 def outline(plan: p.Plan) -> str:
-    """Return a line for each operator, with the names that it reads but without any value.
+    """Format a plan with one line per operator, showing names but no values.
 
     An operator's inputs are listed below it, and all inputs but the first are indented.
     """
@@ -153,7 +153,7 @@ def _operators(
 
 
 def _operator(node: p.Plan, literals: Mapping[str, Any]) -> dict[str, Any]:
-    """The map of one operator, without its children."""
+    """Describe one operator as a map, without its children."""
     arguments: dict[str, Any] = {"EstimatedRows": _rounded(node.rows)}
     text = _LIFTED.sub(
         lambda match: shown(literals[match[1]]) if match[1] in literals else match[0], details(node)
@@ -250,7 +250,7 @@ def _name(node: p.Plan) -> str:
 
 
 def _identifiers(node: p.Plan) -> list[str]:
-    """Names that the node binds, without hidden ones."""
+    """The variables that a plan node binds, excluding internal columns."""
     names: list[str] = []
     for key in ("variable", "relationship", "source", "target", "path", "total", "name"):
         value = getattr(node, key, None)

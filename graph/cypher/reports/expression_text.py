@@ -1,7 +1,7 @@
 """Expressions of a plan as Cypher text, for people to read.
 
-A hidden column is called ``anon_7``, as in Neo4j's plans. Brackets stand only around operands that
-are operations themselves.
+A hidden column is called ``anon_7``, as in Neo4j's plans. Parentheses are added only around
+operands that are operations themselves.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def expression_text(expression: s.Expression | None) -> str:
 
 
 def column_text(name: str | None) -> str:
-    """The name of a column as a variable; the empty string for none."""
+    """Format a column name as a Cypher variable. None gives the empty string."""
     if not name:
         return ""
     name = written_name(name)

@@ -2,7 +2,7 @@
 
 A relationship pattern is impossible if its type requires one label at an end, the pattern has
 another label there, and no node has both. The graph type does not forbid such a node, so the data
-is asked. A statement without a warning is not examined again until the schema changes.
+is checked for one. A statement without a warning is not examined again until the schema changes.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _Hop = tuple[s.RelationshipPattern, set[str], set[str]]
 
 @derived
 def _cleared(schema: Schema) -> set[int]:
-    """The hashes of the statements, each with its user's restrictions, that need no warning."""
+    """The schema's cache of statements that need no warning, as hashes of (text, restrictions)."""
     return set()
 
 
@@ -55,7 +55,7 @@ def impossible_patterns(shape: Shape, root: GraphReads) -> list[Remark]:
 
 
 def _hops_of(query: s.SingleQuery) -> Iterator[_Hop]:
-    """Yield the patterns to match, up to the first clause that may change a label."""
+    """Yield a query's relationship patterns, up to the first clause that may change a label."""
     known: dict[str | None, set[str]] = defaultdict(set)  # the labels of variables
     for clause in query.clauses:
         nodes = list(all_nodes(clause))

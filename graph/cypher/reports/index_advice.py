@@ -1,4 +1,4 @@
-"""Finds the indexes that would spare a statement a scan.
+"""The index advisor: finds missing indexes that would let a statement avoid a scan.
 
 This is a what-if analysis: the statement is planned again with a hypothetical index on each
 property that it names, and the indexes that this plan uses are recommended. So the advice covers
@@ -109,7 +109,10 @@ def _may_gain(step: p.Plan) -> bool:
 def _imagined(
     root: GraphReads, entity: str, label: str, keys: list[str], kinds: tuple[str, ...]
 ) -> Iterator[IndexUse]:
-    """Yield the indexes worth having on ``keys``, with sizes that are estimated from a sample."""
+    """Yield hypothetical indexes on those ``keys`` that are selective enough.
+
+    Their sizes and numbers of distinct values are estimated from a sample.
+    """
     count = root.label_count(label) if entity == "node" else root.type_count(label)
     if count < _ENTITIES_MIN:
         return

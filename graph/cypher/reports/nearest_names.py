@@ -1,4 +1,4 @@
-"""The label, type or property key that was probably meant in place of an unknown one.
+"""Suggests a similar existing name for an unknown label, type or property key.
 
 A program may run a statement with an unknown name all day, so the candidates are cached until the
 catalog changes. A user with read restrictions gets no suggestion, because only a scan could tell

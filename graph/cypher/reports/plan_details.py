@@ -1,4 +1,4 @@
-"""What each node of a plan does, in Cypher: the column ``Details`` of EXPLAIN and PROFILE.
+"""Formats plan nodes as Cypher text, for the ``Details`` column of EXPLAIN and PROFILE.
 
 A kind of node that ``_DETAILS`` does not list has no details, because its name says everything.
 """
@@ -33,7 +33,7 @@ def details(node: p.Plan) -> str:
 def arrow(
     types: tuple[str, ...], direction: s.Direction, variable: str | None = None, suffix: str = ""
 ) -> str:
-    """A relationship pattern, such as ``-[r:A|B*1..3]->``."""
+    """Format a relationship pattern, such as ``-[r:A|B*1..3]->``."""
     named = ":" + "|".join(map(cypher_name, types)) if types else ""
     left = "<-" if direction is s.Direction.IN else "-"
     right = "->" if direction is s.Direction.OUT else "-"
@@ -151,7 +151,7 @@ def _summary(node: p.PathSummary) -> str:
 
 
 def _counted(node: p.CountMatches) -> str:
-    """The pattern with its conditions, and the nodes by which its matches are counted."""
+    """Format a ``CountMatches`` step: its pattern, conditions, grouping nodes and aggregates."""
     pattern = node.pattern
     paths: list[str] = []
     tests = [name(variable) + labels_text((label,)) for variable, label in pattern.labels]

@@ -23,7 +23,7 @@ _COLUMNS = (
 
 
 def plan_text(plan: dict[str, Any]) -> str:
-    """A table of the plan's nested maps (``explain.describe``)."""
+    """Format the result of ``explain.describe`` as a text table."""
     nodes = list(_lines(plan, 0))
     columns = [c for c in _COLUMNS if any(c[1] in node["args"] for _, node in nodes)]
     rows = [["Operator", "Details", *(heading for heading, _, _ in columns)]]
@@ -40,7 +40,7 @@ def plan_text(plan: dict[str, Any]) -> str:
 
 
 def _lines(node: dict[str, Any], depth: int) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Operators from the top, without recursion in long chains."""
+    """Yield (indented name, operator) top-down. Iterative, because plans can be deep."""
     stack = [(node, depth)]
     while stack:
         node, depth = stack.pop()
@@ -61,7 +61,7 @@ def _cell(arguments: dict[str, Any], key: str, form: str) -> str:
 
 
 def _aligned(row: list[str], widths: list[int]) -> list[str]:
-    """Pad a table's row: the words to the left, and the numbers to the right."""
+    """Pad a table row's cells: text is left-aligned, and numbers are right-aligned."""
     return [
         text.ljust(width) if place < 2 else text.rjust(width)
         for place, (text, width) in enumerate(zip(row, widths, strict=True))

@@ -91,14 +91,14 @@ def _place(remark: Remark, key: str, text: str) -> Position:
     return Position(offset, text.count("\n", 0, offset) + 1, offset - text.rfind("\n", 0, offset))
 
 
-# --- words --------------------------------------------------------------------------------------
+# --- notification texts ---------------------------------------------------------------------------
 
 
 class _Wording(NamedTuple):
     code: str
     category: str
     gql_status: str
-    condition: str  # GQL's words for the status
+    condition: str  # the GQL standard's description of ``gql_status``
     title: str
     text: str  # a format string, in which {0} is the remark's subject
 

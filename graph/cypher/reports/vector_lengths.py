@@ -1,7 +1,8 @@
 """Warns when a statement writes a vector that an index omits because it has the wrong length.
 
-Such a write succeeds, as in Neo4j. The write steps give the candidates, which are checked in the
-graph after the statement. That graph is the user's view, so a warning reveals no hidden value.
+Such a write succeeds, as in Neo4j. Candidate entities are taken from the write set, and are checked
+against the graph after the statement. That graph is the user's view, so a warning reveals no hidden
+value.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
 """Budgets: how long a statement may run and how much memory it may hold.
 
-The engine reads no clock of its own: the caller gives one in ``QueryLimits``, with the instant at
-which the statement must have ended, and may give a function that says whether it was cancelled
-(client gone, leadership lost). Operators call ``check`` once for each chunk, and ``charge`` for
-what they hold beyond a chunk: hash tables, sort buffers, collected lists, results of writes.
+The engine reads no system clock. The caller passes a clock and a deadline in ``QueryLimits``, and
+optionally a function that reports cancellation (the client is gone, or leadership was lost).
+Operators call ``check`` once for each chunk, and ``charge`` for what they hold beyond a chunk: hash
+tables, sort buffers, collected lists, results of writes.
 
 Expressions create values for one chunk, and most are small. Long strings and lists are counted as
 they are created (``lend``), since a chunk of them could fill the memory. The operator that
@@ -57,22 +57,22 @@ _SPILLED_PARTS, _SPILLED_BYTES = 64, 4 << 20
 
 
 class Loan(Protocol):
-    """A statement's part of the shared memory. It is given back when nothing refers to it."""
+    """A statement's reservation of server memory, released when the object is freed."""
 
     def resize(self, size_bytes: int, /) -> None:
         """Set the size of the loan. Raises ``GraphError`` if the statement must stop."""
 
     def reserve(self, size_bytes: int, /) -> None:
-        """Reserve ``size_bytes`` more for a moment, or release them with 0.
+        """Reserve ``size_bytes`` more temporarily, or release that reservation by passing 0.
 
-        Raises as ``resize``.
+        Raises ``GraphError`` if the statement must stop.
         """
 
 
 class SharedMemory(Protocol):
     """The memory that all statements of a server draw on."""
 
-    refusing: bool  # whether even a small write must ask ``admit``
+    refusing: bool  # whether memory or disk is full, so even small writes must call ``admit``
     admit: Callable[[int], None]  # raises ``GraphError`` if the graph may not grow by these bytes
 
     def borrow(self, owner: object, /) -> Loan: ...
@@ -90,20 +90,20 @@ class StatementCaller(NamedTuple):
     user: str = ""
     administers: bool = True
     database: str = "neo4j"
-    query: str = ""  # as the client has written it
+    query: str = ""  # the statement's text, as the client sent it
     # Called with a job when the statement starts it (``graph/gds/jobs.py``), and with None when the
     # job ends.
     show_job: Callable[[Any], None] = lambda job: None
     base: Callable[[], Any] | None = None  # in a branch, returns the root it was created from
     sees_schema: bool = True  # whether the user may list indexes and constraints
     present: Any = None  # when a past state is queried, the database's current root
-    # If the database keeps its past, gives the rows of ``rayft.past.states``.
+    # Returns the rows of ``rayft.past.states``, if the database retains its history.
     states: Callable[[], Iterator[tuple[Any, ...]]] | None = None
     identity: str = ""  # the user's id as an owner, if it differs from the user name
     name_of: Callable[[str], str] = str  # maps an owner's id to the current user name
     has_token: bool = False  # whether the user logged on with a token and has no stored account
     aliases: tuple[str, ...] = ()  # the other names of the database
-    metadata: dict[str, Any] | None = None  # in a trigger, of the transaction that has fired it
+    metadata: dict[str, Any] | None = None  # in a trigger: the firing transaction's metadata
     roles: tuple[str, ...] = ()  # the user's roles, without PUBLIC
     # In a trigger that runs with its owner's rights: the caller of the triggering transaction.
     invoker: StatementCaller | None = None
@@ -116,7 +116,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
     clock: Callable[[], float] | None = None
     # The instant, on ``clock``, at which the statement is stopped.
     deadline_s: float | None = None
-    # True once the statement should stop for another reason.
+    # Returns True once the statement has been cancelled.
     cancelled: Callable[[], bool] | None = None
     # The limit on the memory that operators and a write's result rows hold at one time.
     memory_bytes_max: int = 1 << 30
@@ -129,7 +129,7 @@ class QueryLimits(Struct, eq=False, frozen=True):
     owner: object = None
     # Called with the number of rows before an uninterruptible step. It may raise ``LimitError``.
     before_rows: Callable[[int], None] | None = None
-    # Finds the caller by ``owner``, for the few procedures that ask.
+    # Returns the user and database for ``owner``. Only a few procedures need them.
     caller: Callable[[Any], StatementCaller] | None = None
     # What the user may see and change of the graph (``graph/restricted``); None: everything.
     restrictions: Restrictions | None = None
@@ -204,12 +204,12 @@ class Budget:
         # cause.
         self.advice = ""
         self.holdings = 0  # the number of calls of ``charge``
-        self.lent_bytes = 0  # the total that expressions have counted by ``lend``
+        self.lent_bytes = 0  # the bytes of large expression results, as counted by ``lend``
         self.progress = 0.0  # the fraction of its work that the running algorithm has done
 
     @property
     def caller(self) -> StatementCaller:
-        """Whom the statement runs for."""
+        """The user and the database that the statement runs for."""
         return StatementCaller() if self._caller is None else self._caller(self._owner)
 
     def seconds(self) -> float:
@@ -218,7 +218,7 @@ class Budget:
 
     @property
     def left_bytes(self) -> int:
-        """Memory that may still be charged."""
+        """The bytes that remain before the statement reaches its memory limit."""
         return self._max - self.used_bytes
 
     def spare_bytes(self) -> int:
@@ -227,9 +227,10 @@ class Budget:
         return left if self._memory is None else min(left, self._memory.spare_bytes())
 
     def should_spill(self, needed_bytes: int, charged_bytes: int, share: float = 0.5) -> bool:
-        """Whether to spill rows that need ``needed_bytes``, of which ``charged_bytes`` are charged.
+        """Whether an operator should spill its rows to disk.
 
-        They may use ``share`` of the available memory, or all of it if the disk has no room.
+        The rows need ``needed_bytes``, of which ``charged_bytes`` are already charged. They may use
+        the fraction ``share`` of the available memory, or all of it if the disk has no room.
         """
         if not self.may_spill or needed_bytes < min(self._max // _SPILLED_PARTS, _SPILLED_BYTES):
             return False
@@ -288,7 +289,10 @@ class Budget:
             self._before_rows(count)
 
     def before_long_step(self) -> None:
-        """Announce a wait, or work of unknown length. Generated code gives up its run here."""
+        """A hook called before a wait, or before work of unknown length.
+
+        It does nothing here. In generated code, it abandons the run.
+        """
 
     def _report(self) -> None:
         self._reported = self.used_bytes
@@ -326,7 +330,7 @@ class Budget:
         """Yield the limits for a nested read, whose memory is charged here until the block ends."""
 
         def cancelled() -> bool:
-            self.check()  # raises
+            self.check()  # raises if the outer statement must stop
             return False
 
         memory = _NestedMemory(self)
@@ -374,7 +378,7 @@ class Budget:
             self._clock, self._deadline = before
 
     def charge(self, size_bytes: int, /) -> None:
-        """Count memory that is held from now on; raises LimitError when there is too much."""
+        """Add retained memory to the usage. Raises LimitError if that exceeds the limit."""
         self.holdings += 1
         self._count(size_bytes)
 
@@ -386,7 +390,10 @@ class Budget:
         self._count(size_bytes)
 
     def lend(self, size_bytes: int, /) -> None:
-        """Count a value that an expression makes for the chunk at hand."""
+        """Count the memory of a value that an expression creates for the current chunk.
+
+        This *lent* memory is released by ``spent`` or ``returned``.
+        """
         self.lent_bytes += size_bytes
         self._count(size_bytes)
 
@@ -399,12 +406,16 @@ class Budget:
                 self.used_bytes -= size_bytes
 
     def spent(self, size_bytes: int, /) -> None:
-        """Release the lent memory of values that are freed before their chunk."""
+        """Release memory counted by ``lend``, for values that are freed before their chunk."""
         self.lent_bytes -= size_bytes
         self.release(size_bytes)
 
     def returned(self, size_bytes: int, holdings: int) -> None:
-        """Release a chunk's lent memory, unless ``charge`` has run since ``holdings`` was read."""
+        """Release the memory that ``lend`` counted for a chunk that has been passed on.
+
+        ``holdings`` is the earlier value of ``self.holdings``. If ``charge`` has run since, a later
+        operator may have kept the chunk, so nothing is released.
+        """
         if size_bytes and self.holdings == holdings:
             self.release(size_bytes)
 
@@ -421,7 +432,7 @@ class Budget:
             self._report()
 
     def free_last(self, values: object, /) -> None:
-        """Keep ``values`` until the statement's rows are gone, or until the next call.
+        """Keep ``values`` alive until the statement's rows are freed, or until the next call.
 
         ``values`` then holds the last reference to the objects that it shares with the rows, and
         controls how they are freed.
@@ -436,14 +447,17 @@ class Budget:
         self._max = 1 << 62
 
     def release(self, size_bytes: int, /) -> None:
-        """Count memory as given back."""
+        """Subtract freed memory from the statement's usage."""
         self.used_bytes -= size_bytes
         if self._reported - self.used_bytes > _REPORT_BYTES:
             self._report()
 
 
 class _NestedMemory:
-    """Charges a nested read's memory to the outer budget. It is ``SharedMemory`` and ``Loan``."""
+    """Charges a nested read's memory to the outer statement's budget.
+
+    It implements both the ``SharedMemory`` and the ``Loan`` protocol.
+    """
 
     def __init__(self, outer: Budget) -> None:
         self.outer: Budget | None = outer  # None once the read has ended

@@ -1,4 +1,4 @@
-"""What a statement still knows of relationships that it has deleted.
+"""Retains the type and end nodes of the relationships that a statement has deleted.
 
 openCypher lets a query ask for the type of a relationship after DELETE, and return the relationship
 itself, while its properties are gone. The store drops the relationship at once, so the statement
@@ -17,7 +17,7 @@ __all__ = ["DeletedRelationships"]
 
 
 class DeletedRelationships:
-    """Records a statement's deleted relationships, and reads entities including those."""
+    """Records a statement's deleted relationships, and reads both live and deleted ones."""
 
     __slots__ = ("_buried", "_known", "_root")
 
@@ -47,7 +47,7 @@ class DeletedRelationships:
         found = self._find(id)
         return None if found is None else found[1:]
 
-    # ----------------------------------------------------------------- a source of entities
+    # --- reading entities -------------------------------------------------------------------------
 
     def nodes(self, ids: IntArray, /) -> list[Node]:
         found: list[Node] = self._root.nodes(ids)

@@ -2,8 +2,8 @@
 
 ``compile_expression`` turns a syntax tree into a tree of small slotted ``Compiled`` objects,
 immutable and shared by all runs of a plan. ``evaluate(chunk, context)`` gives a vector as long as
-the chunk. ``operand`` may give instead a vector of length 1 where the value is the same for every
-row (literals, parameters, and what is computed of them): kernels broadcast it, so that
+the chunk. If the value is the same for every row (literals, parameters, and expressions over them),
+``operand`` may return a vector of length 1 instead. Kernels broadcast that vector, so
 ``n.age > $x`` never materialises ``$x`` 8,192 times.
 
 ``Context`` holds what belongs to one run: the root, the parameters, the statement's clock and
@@ -66,9 +66,10 @@ __all__ = [
     "without_operands",
 ]
 
-# The value of the subject of a CASE, for its conditions.
+# The hidden column that holds ``x`` while the conditions of ``CASE x WHEN ...`` are evaluated.
 CASE_COLUMN = "@case"
-# In the body of a comprehension or quantifier: the row that an element belongs to.
+# A hidden column in the body of a comprehension or quantifier. For each list element, it holds the
+# number of the input row that the list came from.
 ROW_COLUMN = "@row"
 _KEPT_COLUMNS = frozenset({CASE_COLUMN, ROW_COLUMN})
 # A value with more characters or elements than this is charged separately from its chunk.
@@ -84,7 +85,7 @@ ENTITY_NOT_FOUND = "Neo.ClientError.Statement.EntityNotFound"
 
 
 class ReadableGraph(Protocol):
-    """The reads of a root that expressions use; ``rayft.graph.storage.store.Root`` has them."""
+    """The graph reads that expressions need. ``rayft.graph.storage.store.Root`` implements them."""
 
     database: str
 
@@ -107,7 +108,7 @@ class ReadableGraph(Protocol):
 
 
 class EvaluationBudget(Protocol):
-    """Memory and rights of one statement."""
+    """The part of ``Budget`` that expressions use to check time, memory and rights."""
 
     lent_bytes: int
 
@@ -118,7 +119,7 @@ class EvaluationBudget(Protocol):
         """Count memory that will be held; raises LimitError when the budget is used up."""
 
     def lend(self, size_bytes: int, /) -> None:
-        """Count a large value that is made for one chunk."""
+        """Count the memory of a large value that an expression creates for the current chunk."""
 
     def expect(self, size_bytes: int, /) -> None:
         """Raise LimitError unless a temporary allocation of this size fits."""
@@ -127,13 +128,13 @@ class EvaluationBudget(Protocol):
         """The time on the statement's clock."""
 
     def spent(self, size_bytes: int, /) -> None:
-        """Release the lent memory of values that are freed before their chunk."""
+        """Release memory counted by ``lend``, for values that are freed before their chunk."""
 
     def release(self, size_bytes: int, /) -> None:
-        """Count memory as given back."""
+        """Subtract freed memory from the statement's usage."""
 
     def free_last(self, values: object, /) -> None:
-        """Keep ``values`` until the statement's rows are gone, or until the next call."""
+        """Keep ``values`` alive until the statement's rows are freed, or until the next call."""
 
     def require(self, right: Right, name: str, /) -> None:
         """Raises GraphError if the user lacks the right that the function ``name`` requires."""
@@ -176,7 +177,7 @@ def _no_deadline() -> None:
 
 @dataclass(slots=True)
 class Context:
-    """One run of a plan. Not shared between threads."""
+    """The evaluation state of one run of a plan. Not shared between threads."""
 
     root: GraphReads
     parameters: Mapping[str, Any]
@@ -186,14 +187,14 @@ class Context:
     # Called between pieces of work of a few milliseconds; raises when time is up.
     deadline_check: Callable[[], None] = _no_deadline
     budget: EvaluationBudget = field(default_factory=_NoBudget)
-    # Whether reading an entity that this transaction deleted must be noticed; statements that
-    # delete nothing may switch it off.
+    # Whether to check for reads of entities that this transaction has deleted. Statements that
+    # delete nothing may skip the check.
     check_deleted: bool = True
     # Relationships that this statement has deleted: their types can still be asked for.
     deleted_relationships: DeletedRelationships | None = None
-    # Values computed once per run, by the object that computes them.
+    # Values that are computed once per run, keyed by the object that computes them.
     cache: dict[Any, Any] = field(default_factory=dict)
-    # When the transaction began; None: with this statement.
+    # The transaction's start time. None means that it is the same as ``now``.
     begun: Moment | None = None
     # Prepares a statement that runs within this one (``statements.prepared.Prepared``).
     prepare: Callable[[str, bool], Any] | None = None
@@ -210,7 +211,7 @@ class Context:
         return ids
 
     def may_hold_entities(self, names: frozenset[str]) -> bool:
-        """Whether some parameters may hold entities, whose properties the statement can change."""
+        """Whether any named parameter holds an entity, whose properties a write could change."""
         key = has_references, names
         if key not in self.cache:
             given = [*map(self.parameters.get, names)]
@@ -218,7 +219,7 @@ class Context:
         return bool(self.cache[key])
 
     def without_cache(self) -> Context:
-        """A context for a part of this run, which computes its values anew."""
+        """Copy the context with an empty cache. Only the counter of virtual ids stays in it."""
         return replace(self, cache={Context.virtual_ids: self.virtual_ids()})
 
     def notify(self, notifications: Iterable[Notification]) -> None:
@@ -238,8 +239,8 @@ _NO_FUNCTIONS: Mapping[str, Any] = MappingProxyType({})
 class Scope:
     """The variables an expression may use, with their static kinds where known.
 
-    ``functions``: what it may call besides the built-in ones (``functions.definition.Function``).
-    ``element``: in the body of a comprehension or quantifier, the variable of the list's elements.
+    ``functions`` are the user-defined functions (``functions.definition.Function``). Inside a
+    comprehension or quantifier, ``element`` names the loop variable.
     """
 
     __slots__ = ("element", "functions", "kinds")
@@ -285,7 +286,7 @@ class Compiled:
         """The value for each row of the chunk.
 
         Raises:
-            CypherTypeError, CypherArgumentError, LimitError: as the operation says.
+            CypherTypeError, CypherArgumentError, LimitError: depending on the operation.
         """
         raise NotImplementedError
 
@@ -294,7 +295,7 @@ class Compiled:
         return self.evaluate(chunk, context)
 
     def value(self, context: Context) -> Any:
-        """The one value of a constant."""
+        """Evaluate a constant expression to a single Python value."""
         assert self.constant, "only a constant has a value without a row"
         return boxed(self.operand(one_row(), context))[0]
 
@@ -328,7 +329,7 @@ def large_vector_bytes(vector: Vector) -> int:
 
 
 def counted_lists(lists: ListVector | None, context: Context) -> ListVector | None:
-    """Count a column of lists that an operation has made, as ``counted`` would count them."""
+    """Check the deadline and the memory budget for a new column of lists, and return the column."""
     if lists is not None:
         context.deadline_check()
         context.budget.expect(8 * int(lists.table.sizes.sum()))
@@ -339,7 +340,8 @@ def counted_lists(lists: ListVector | None, context: Context) -> ListVector | No
 def counted(values: Iterable[Any], context: Context) -> list[Any]:
     """Collect lazily computed values, checking the statement's deadline and memory budget.
 
-    Long strings and lists are counted one by one, and the rest by a sample of each piece.
+    Long strings and lists are counted individually. The memory of other values is estimated from a
+    sample of each batch.
     """
     found: list[Any] = []
     rest, budget = iter(values), context.budget
@@ -372,7 +374,7 @@ def in_pieces(rows: Iterable[_Row], context: Context) -> Iterator[Sequence[_Row]
 
 
 def paced(rows: Iterable[_Row], context: Context) -> Iterator[_Row]:
-    """The rows of ``in_pieces``, one by one."""
+    """Yield the rows one by one, and check the deadline periodically."""
     return chain.from_iterable(in_pieces(rows, context))
 
 
@@ -392,9 +394,10 @@ def _piece_sizes(context: Context) -> Iterator[int]:
 
 
 def without_operands(result: Vector, lent_bytes: int, context: Context) -> Vector:
-    """Release the ``lent_bytes`` of an operation's operands, and return its result.
+    """Release the memory counted for an operation's operands, and return ``result`` unchanged.
 
-    They stay charged if the result has objects, since a list can refer to parts of the operands.
+    Nothing is released if the result holds Python objects, since a list can refer to parts of the
+    operands.
     """
     if lent_bytes and result.kind is not Kind.OBJECT:
         context.budget.spent(lent_bytes)
@@ -402,13 +405,13 @@ def without_operands(result: Vector, lent_bytes: int, context: Context) -> Vecto
 
 
 def one_row() -> Chunk:
-    """A chunk of one row without columns: where constants are evaluated."""
+    """Return a chunk with one row and no columns, for evaluating constant expressions."""
     return Chunk({}, 1)
 
 
 # ----------------------------------------------------------------------------- vectors
 
-# Comparisons of single rows end in one of these; vectors are immutable, so they can be shared.
+# Shared results for comparisons of a single row. Sharing is safe, because vectors are immutable.
 _ONE_TRUE = Vector(Kind.BOOL, np.ones(1, np.bool_))
 _ONE_FALSE = Vector(Kind.BOOL, np.zeros(1, np.bool_))
 _ONE_NULL = Vector(Kind.BOOL, np.zeros(1, np.bool_), np.zeros(1, np.bool_))
@@ -432,7 +435,7 @@ def with_nulls(vector: Vector, valid: npt.NDArray[np.bool_] | None) -> Vector:
 
 
 def narrow(chunk: Chunk, names: frozenset[str]) -> Chunk:
-    """The chunk with only the columns that are read, so that taking rows of it costs less."""
+    """Drop the columns that are not needed, so that selecting rows from the chunk is cheaper."""
     columns = {
         name: vector
         for name, vector in chunk.columns.items()

@@ -1,10 +1,10 @@
-"""Grouping: rows of key vectors to dense group numbers, across chunks.
+"""Assigns dense group numbers to rows by their key columns, consistently across chunks.
 
 Each key column has a *coder*, which gives equivalent values (``semantics.group_key``: null = null,
-NaN = NaN, 1 = 1.0, true is not 1) one small code, counted in order of first appearance. Several
-columns are folded into one by coding pairs of codes. So every step works on whole vectors: ids,
-numbers and strings of the store are coded as integers (``integer_codes.py``), and other strings by
-one dictionary look-up in C for each row.
+NaN = NaN, 1 = 1.0, true is not 1) one small code, counted in order of first appearance. Several key
+columns are combined by assigning a code to each pair of codes. So every step works on whole
+vectors. Ids, numbers and stored strings are handled as integers (``integer_codes.py``), and other
+strings need one dictionary lookup in C per row.
 
 Used for GROUP BY (implicit in Cypher's projections), DISTINCT, UNION and aggregates over DISTINCT.
 """
@@ -129,7 +129,7 @@ class _Texts:
         return self._codes.assign(vector.codes)
 
     def values(self) -> Iterator[Vector]:
-        """The values so far in the order of their numbers, in pieces."""
+        """Yield the distinct values seen so far in batches, ordered by their numbers."""
         codes, numbers = self._codes.entries()
         ordered = np.empty_like(codes)
         ordered[numbers] = codes
@@ -138,7 +138,10 @@ class _Texts:
 
 
 class _Composites:
-    """Numbers the distinct composite values that have the shape of ``model``, by their parts."""
+    """Base class for numbering distinct lists, maps or temporal values by their components.
+
+    All values must have the same layout as the vector ``model``.
+    """
 
     __slots__ = ("_met", "count", "model")
 
@@ -153,7 +156,7 @@ class _Composites:
         raise NotImplementedError
 
     def _numbers(self, vector: Any) -> tuple[IntArray, int]:
-        """The number of each value, and how many there are so far."""
+        """Return the number assigned to each value, and the count of distinct values so far."""
         raise NotImplementedError
 
     def assign(self, vector: Vector) -> IntArray:
@@ -164,7 +167,7 @@ class _Composites:
         return numbers
 
     def values(self) -> Iterator[Vector]:
-        """The values so far in the order of their numbers, in pieces."""
+        """Yield the distinct values seen so far in batches, ordered by their numbers."""
         return iter(self._met)
 
 
@@ -208,7 +211,7 @@ class _Structs(_Composites):
 class _ListCodes(_Composites):
     """Numbers distinct lists. A list's hash key is the codes of its elements, packed as bytes.
 
-    A list is read once, however many rows and consecutive chunks have it.
+    A list that several rows or consecutive chunks share is read only once.
     """
 
     __slots__ = ("_contents", "_elements", "_known", "_order", "_seen", "_table")
@@ -355,7 +358,7 @@ class _Coder:
         self._source, self._decoded = None, _NO_CODES
 
     def _objects(self, values: list[Any]) -> IntArray:
-        """Assign codes to arbitrary values, once for each object that rows share."""
+        """Assign codes to Python values. An object that several rows share is looked up once."""
         known = dict(zip(map(id, values), values, strict=True))
         codes = {identity: self._code(value) for identity, value in known.items()}
         return np.fromiter(map(codes.__getitem__, map(id, values)), np.int64, len(values))
@@ -462,7 +465,10 @@ class Grouper:
         return groups, self.group_count
 
     def first_values(self, keys: Sequence[Vector]) -> Vector | None:
-        """A quick DISTINCT of the first few rows with one key; None if it does not apply."""
+        """Return the distinct values of a small first chunk that has a single key column.
+
+        This is a fast path for DISTINCT. Returns None if it does not apply.
+        """
         if len(keys) != 1 or self.group_count or len(keys[0]) > _FIRST_ROWS:
             return None
         values = self._coders[0].first_values(keys[0])
@@ -472,7 +478,7 @@ class Grouper:
         return values
 
     def new_rows(self, keys: Sequence[Vector], length: int) -> IntArray:
-        """The rows that are the first of their group: what DISTINCT lets through, ascending."""
+        """Return the ascending positions of the rows that start a new group, for DISTINCT."""
         before = self.group_count
         groups, after = self.assign(keys, length)
         if after == before:
@@ -495,22 +501,22 @@ class Grouper:
         self.size_bytes += size_bytes
 
     def close(self) -> None:
-        """Give back the memory: the grouper is not used any more."""
+        """Release the grouper's memory from the budget, after its last use."""
         if self._budget is not None:
             self._budget.release(self.size_bytes)
         self.size_bytes = 0
 
     def pieces(self, key: int) -> Sequence[Vector]:
-        """The values of one key for all groups, in pieces."""
+        """The values of key column ``key``, one per group, as a sequence of vectors."""
         return self._pieces[key]
 
     def key_columns(self) -> list[Vector]:
-        """For each key a vector of ``group_count`` values, the first seen of each group."""
+        """Return one vector per key column, holding the first value seen in each group."""
         return [concat_values(pieces) for pieces in self._pieces]
 
 
 class RowGrouper(Grouper):
-    """Makes a group of each row, whatever its keys are."""
+    """A grouper that puts each row in its own group, regardless of its keys."""
 
     def assign(self, keys: Sequence[Vector], length: int) -> tuple[IntArray, int]:
         for pieces, key in zip(self._pieces, keys, strict=True):
@@ -524,7 +530,7 @@ def _is_coded(key: Vector) -> bool:
 
 
 def value_counts(values: Vector) -> list[int]:
-    """How often each value other than null comes in a vector. Stored texts are not decoded."""
+    """Count the occurrences of each distinct non-null value. Stored strings are not decoded."""
     if isinstance(values, TextVector) and values.dictionary.is_distinct:
         codes = values.codes
     else:

@@ -1,4 +1,4 @@
-"""Small codes for 64-bit integers, counted in the order in which the integers first appear.
+"""Assigns dense codes (0, 1, 2 ...) to 64-bit integers, in order of first appearance.
 
 A few integers are kept in a dictionary. With many, each has a *slot* in an array of codes. If the
 integers lie close together, the slot is the integer minus a base. Otherwise the array is a hash
@@ -71,8 +71,8 @@ class IntegerCodes:
     __slots__ = ("_base", "_few", "_high", "_keys", "_low", "_rows", "_singly", "_size", "_table")
 
     def __init__(self, counter: Counter) -> None:
-        self._few = Codes(counter)  # empty while there is a table
-        self._table: npt.NDArray[np.int32] | None = None  # by slot: the code plus 1, or else 0
+        self._few = Codes(counter)  # maps integers to codes while ``_table`` is None
+        self._table: npt.NDArray[np.int32] | None = None  # per slot: the code + 1, or 0 if empty
         self._keys: IntArray | None = None  # the integer in each slot; None unless hashing is used
         self._base = self._low = self._high = self._rows = self._size = 0
         self._singly = False
@@ -87,7 +87,7 @@ class IntegerCodes:
         return self._few[value]
 
     def assign(self, values: IntArray) -> IntArray:
-        """The codes of many integers."""
+        """Return the code of each integer, assigning new codes to unseen ones."""
         self._rows += len(values)
         if not len(values) or self._singly:
             return self._few.assign(values.tolist())
@@ -111,19 +111,19 @@ class IntegerCodes:
         return values, np.subtract(self._table.take(slots), 1, dtype=np.int64)
 
     def renumber(self, change: Callable[[IntArray], IntArray]) -> None:
-        """Replace each known integer by what ``change`` makes of it, and keep its code."""
+        """Replace each known integer ``x`` with ``change(x)``, keeping its code."""
         values, codes = self.entries()
         self.restore(change(values), codes)
 
     def recode(self, values: IntArray, codes: IntArray) -> None:
-        """Give other codes to some integers that have one."""
+        """Overwrite the codes of integers that are already known."""
         if self._table is None:
             self._few.update(zip(values.tolist(), codes.tolist(), strict=True))
         else:
             self._table[self._slots(values)] = codes + 1
 
     def restore(self, values: IntArray, codes: IntArray) -> None:
-        """Replace all entries by some distinct integers with their codes."""
+        """Replace all entries with the given distinct integers and their codes."""
         self._few.clear()
         self._table = self._keys = None
         if len(values) < _TABLE_ROWS_MIN or self._singly:
@@ -144,7 +144,7 @@ class IntegerCodes:
         return 2 * (self._size + rows) < len(self._table) and not self._is_dense()
 
     def _rebuild(self, values: IntArray, codes: IntArray, rows: int) -> None:
-        """Make a table for some entries, with room for ``rows`` more."""
+        """Rebuild the table from the given entries, with room for ``rows`` more."""
         self._few.clear()
         self._size, self._table, self._keys = len(values), None, None
         if len(values):
@@ -173,7 +173,7 @@ class IntegerCodes:
         rows = np.flatnonzero(held != values)
         tried, values, held, step = slots.take(rows), values.take(rows), held.take(rows), 0
         while len(rows):
-            # Of several integers that want one empty slot, the last one written gets it.
+            # If several integers collide on an empty slot, the last write wins.
             keys[tried] = np.where(held == _EMPTY, values, held)
             missed = np.flatnonzero(keys.take(tried) != values)
             step += 1  # steps of 1, 2, 3 ... visit every slot
@@ -191,7 +191,7 @@ class IntegerCodes:
             missing = new = slots.take(rows)
             if not (missing[1:] > missing[:-1]).all():
                 places = np.arange(-len(missing), 0, dtype=np.int32)
-                # Written backwards, so that the first of equal values is the one that stays.
+                # The last write wins, so writing in reverse records each value's first position.
                 table[missing[::-1]] = places[::-1]
                 new = missing.take(np.flatnonzero(table.take(missing) == places))
             table[new] = np.arange(counter.count + 1, counter.count + len(new) + 1, dtype=np.int32)

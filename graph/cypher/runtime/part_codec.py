@@ -211,7 +211,7 @@ def unpack_tree(packed: Any, classes: dict[str, type]) -> Any:
 
 
 def classes_in(*packages: ModuleType) -> dict[str, type]:
-    """The classes that the packages export, by name, for ``unpack_tree``."""
+    """Map the names of the packages' exported classes to the classes, for ``unpack_tree``."""
     found = (value for package in packages for value in vars(package).values())
     return {_class_name(kind): kind for kind in found if isinstance(kind, type)}
 

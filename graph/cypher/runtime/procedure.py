@@ -1,7 +1,7 @@
 """The definition of a procedure, and the context of a call.
 
-A procedure takes values and gives rows. It reads the root and changes nothing, unless it says that
-it ``writes``. An engine may be given more of them than the built-in ones.
+A procedure takes values and returns rows. It only reads the graph, unless its ``writes`` flag is
+set. An engine can be given procedures in addition to the built-in ones.
 
 A procedure with a small result returns tuples (``run``). One whose result may be large yields
 chunks of typed columns (``compute``), and checks the statement's budget as it runs.
@@ -44,7 +44,7 @@ Rows = Iterable[tuple[Any, ...]]
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """What ``compute`` may use besides its arguments.
+    """The context of a procedure call: the graph, the budget and the requested outputs.
 
     All rows of one CALL share this object, and the root does not change meanwhile, so expensive
     results may be cached in ``memo``. ``wanted`` names the yielded outputs; chunks need no others.
@@ -78,8 +78,9 @@ class Procedure:
     are the values of the last inputs if a call leaves them out. A procedure that ``writes`` must
     use ``rows`` or ``compute``, and writes through ``call.changes``.
 
-    ``right`` is what a user needs to call it, besides the right to write if it ``writes``. It is
-    checked at each call, also in a statement that is a string (``graph/rights.py``).
+    ``right`` is the right that a caller needs, in addition to the right to write if the procedure
+    ``writes``. It is checked at each call, including calls in nested statements passed as strings
+    (``graph/rights.py``).
     """
 
     name: str
@@ -92,10 +93,11 @@ class Procedure:
     description: str = ""
     writes: bool = False
     right: Right = Right.READ
-    only_catalog: bool = False  # whether it writes only graph projections, which readers may do
-    # Whether it runs statements, which may change the data that its next call's arguments read.
+    only_catalog: bool = False  # whether it writes only GDS projections, as read-only users may
+    # Whether the procedure runs nested statements. Those may change data on which the arguments of
+    # the next row's call depend.
     runs_statements: bool = False
-    # Whether it needs a client's connection, so that only a gateway can run it.
+    # Whether the procedure needs the client's connection, so that only a gateway can run it.
     of_gateways: bool = False
 
     @cached_property
@@ -108,7 +110,7 @@ class Procedure:
         return self.inputs[: len(self.inputs) - len(self.defaults)]
 
     def chunks(self, call: Call, arguments: tuple[Any, ...]) -> Iterable[Chunk]:
-        """The result for some arguments; defaults take the place of those left out."""
+        """Fill in default arguments, check their types, and run the procedure."""
         missing = len(self.inputs) - len(arguments)
         if arguments and self.inputs[-1] == SUBGRAPH and isinstance(arguments[0], dict):
             between = self.defaults[len(self.defaults) - missing - 1 : -1]

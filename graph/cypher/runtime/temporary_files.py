@@ -27,7 +27,7 @@ class TemporaryFile(Protocol):
 
 
 class TemporaryFiles(Protocol):
-    """Where the statements of a process put the rows that do not fit their memory."""
+    """Creates the temporary files to which statements spill rows that do not fit in memory."""
 
     def create(self) -> TemporaryFile:
         """A new, empty file. Raises ``GraphError``."""
@@ -52,7 +52,7 @@ class StatementFiles:
         return file
 
     def append(self, file: TemporaryFile, data: bytes) -> None:
-        """Write to one of the files. Raises ``GraphError`` beyond the limit."""
+        """Append to a file. Raises ``GraphError`` if that would exceed the disk limit."""
         if len(data) > self.left_bytes:
             raise LimitError(
                 ErrorText.of_it(

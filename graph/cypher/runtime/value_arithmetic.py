@@ -57,7 +57,7 @@ def check_int(value: int) -> int:
 
 
 def float_text(value: float) -> str:
-    """A float as Cypher writes it: ``1.0``, ``1.0E10``, ``NaN``, ``Infinity``."""
+    """Format a float as Cypher does: ``1.0``, ``1.0E10``, ``NaN``, ``Infinity``."""
     if value != value:
         return "NaN"
     if value in (math.inf, -math.inf):
@@ -72,7 +72,7 @@ def float_text(value: float) -> str:
 
 
 def number_text(value: float) -> str:
-    """A number as ``toString`` and string concatenation write it."""
+    """Format a number for ``toString`` and string concatenation."""
     return float_text(value) if isinstance(value, float) else str(value)
 
 
@@ -164,7 +164,7 @@ def _concatenate(a: Any, b: Any) -> Any:
 
 
 def _time_between(a: Any, b: Any) -> Duration:
-    """How long ``a`` comes after ``b``, in days and seconds."""
+    """Return ``a - b`` for two temporal values, as a duration in days and seconds."""
     rank = semantics.rank_of(a)
     distance = semantics.instant(rank, a) - semantics.instant(rank, b)
     if rank == semantics.DATE:

@@ -1,8 +1,9 @@
-"""The types that values have: ``valueType(x)`` names one, ``x IS :: type`` asks for one.
+"""The run-time types of values, for ``valueType(x)`` and ``x IS :: type``.
 
-Each type holds null too unless it is NOT NULL. A list has the types of its elements; a null among
-them makes all of them nullable, so ``[1, null]`` is a ``LIST<INTEGER>``. Types of a union stand in
-a fixed order, those of lists last, and a list type that another covers is left out.
+Each type includes null unless it is NOT NULL. A list's element type is the union of the types of
+its elements. A null element makes all of them nullable, so ``[1, null]`` is a ``LIST<INTEGER>``. A
+union lists its types in a fixed order, with list types last, and omits a list type that is a
+subtype of another.
 
 Sources: Neo4j's Cypher manual, "Types and their synonyms", "Type predicate expressions".
 """
@@ -18,7 +19,7 @@ from rayft.graph.values.references import Work
 
 __all__ = ["conforms", "type_name_of", "type_of"]
 
-# In the order in which a union names them.
+# The names of the types, in the order in which a union type lists them.
 _NAMES: Final = {
     semantics.NULL: "NULL",
     semantics.BOOLEAN: "BOOLEAN",
@@ -43,12 +44,12 @@ _NAMES: Final = {
 }
 _ORDER: Final = {name: place for place, name in enumerate(("NOTHING", *_NAMES.values()))}
 _NOTHING: Final = TypeName("NOTHING")
-_EMPTY: Final = ValueType((_NOTHING,))  # what an empty list holds
+_EMPTY: Final = ValueType((_NOTHING,))  # the element type of an empty list
 _NOT_STORABLE: Final = frozenset({"NODE", "RELATIONSHIP", "MAP", "PATH", "LIST"})
 
 
 def type_name_of(value: Any) -> str:
-    """The name of a value's type, without what a list or vector holds."""
+    """The name of a value's type, without the element type of a list or vector."""
     rank = semantics.rank_of(value)
     if rank == semantics.NUMBER:
         return "INTEGER" if isinstance(value, int) else "FLOAT"
@@ -56,7 +57,7 @@ def type_name_of(value: Any) -> str:
 
 
 def conforms(value: Any, wanted: ValueType, work: Work | None = None) -> bool:
-    """Whether a value has a type.
+    """Whether a value is of the type ``wanted``.
 
     Raises:
         LimitError: it nests too deep or is too large.
@@ -87,9 +88,10 @@ def _holds(values: Any, element: ValueType, work: Work) -> bool:
 
 
 def _storable(value: Any, name: str) -> bool:
-    """Whether a property can hold a value: lists only of simple values of one type.
+    """Whether a value is of the type PROPERTY VALUE.
 
-    Integers among Floats are stored as Floats.
+    A list must hold simple values of one type. Integers may be mixed with floats, because they are
+    then stored as floats.
     """
     if name != "LIST":
         return name not in _NOT_STORABLE
@@ -100,7 +102,7 @@ def _storable(value: Any, name: str) -> bool:
 
 
 def type_of(value: Any, work: Work | None = None) -> TypeName:
-    """The narrowest type that has the value.
+    """Return the most specific type of a value.
 
     Raises:
         LimitError: it nests too deep or is too large.

@@ -30,7 +30,7 @@ class WorkerPart(Protocol):
 
 
 class PartQueue(Protocol):
-    """The workers of one run of a statement. One thread at a time calls it."""
+    """Hands the parts of one parallel read to the workers. Used by one thread at a time."""
 
     @property
     def size(self) -> int:
@@ -39,10 +39,10 @@ class PartQueue(Protocol):
     def put(self, part: WorkerPart) -> None: ...
 
     def take(self, timeout_seconds: float) -> Sequence[WorkerPart]:
-        """The parts that have come back since the last call. It waits for the first of them."""
+        """Wait for workers to hand parts back, and return those new since the last call."""
 
     def close(self) -> None:
-        """Stop the parts that have not come back, without waiting for them."""
+        """Cancel the outstanding parts, without waiting for them to stop."""
 
 
 class Workers(Protocol):

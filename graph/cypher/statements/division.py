@@ -1,14 +1,15 @@
 """Chooses between running a read serially and dividing it into parts that run in parallel.
 
-Row estimates are often wrong by orders of magnitude, so measured times decide. A read is *tried* in
-parts if it has taken long before, or, on its first run, if it is expected to have many rows and its
-parts repeat no work. One part from the middle then shows whether dividing pays. If it does not, the
-parts are stopped and the read runs serially. The read also runs serially if its divided plan fails
-before the first row, since that plan may need more memory, or overflow in a partial sum.
+Row estimates are often wrong by orders of magnitude, so measured times decide. A parallel run is
+*tried* if the read was slow before. On the first run, it is tried if many rows are expected and the
+parts repeat no work. A sample part from the middle then shows whether the parallel run is faster.
+If it is not, the parts are stopped and the read runs serially. The read also runs serially if its
+divided plan fails before the first row, since that plan may need more memory, or overflow in a
+partial sum.
 
 The answer must not depend on those times. So only a read whose parts give the same rows in the same
-order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any read is divided,
-whether that pays or not.
+order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any read is divided, even
+if that is slower.
 """
 
 from __future__ import annotations
@@ -35,7 +36,8 @@ __all__ = ["Division", "one_part"]
 
 # A read that takes less processor time than this is not worth running in parallel.
 LONG_SECONDS = 0.2
-# A read is tried in parts on its first run only if a step has at least this row estimate.
+# A read's first run is tried in parallel only if a plan step is estimated to have at least this
+# many rows.
 _MANY_ROWS = 500_000
 # A first run is slow because it fills caches. Its time serves as the baseline for parallel runs
 # only if it is at least this long.
@@ -47,9 +49,11 @@ _MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
 # the serial time. The margin is needed because the prediction is optimistic: it ignores waiting for
 # the GIL, and is based on the middle part, which has no hubs.
 _TIME_SHARE = 0.65
-# Parts that keep fewer cores than this busy may be slower than a serial run, as they repeat work.
+# A parallel run that keeps fewer cores than this busy may be slower than a serial run, because its
+# parts repeat work.
 _CLEAR_GAIN = 2
-# The number of serial runs after dividing has not paid off. It doubles each time, up to a maximum.
+# The backoff after a parallel run brought no gain: the initial and maximum number of serial runs
+# before the next attempt. It doubles each time.
 _PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
 
 
@@ -74,7 +78,7 @@ class _Divided(NamedTuple):
 
 
 class _Timer:
-    """The processor time and the elapsed time that a read's chunks have taken."""
+    """Measures the processor time and the elapsed time spent producing a read's chunks."""
 
     __slots__ = ("_clock", "_thread_seconds", "elapsed", "seconds")
 
@@ -150,7 +154,10 @@ class Division:
         return self._plan if found is None else found.plan
 
     def rows(self, execution: Execution, limits: QueryLimits, *, is_asked: bool) -> Iterator[Chunk]:
-        """All rows of the read. ``is_asked``: it has ``runtime=parallel``."""
+        """Run the read, serially or in parallel, and yield its rows.
+
+        ``is_asked`` is true if the statement requests ``runtime=parallel``.
+        """
         assert limits.workers is not None, "a read without workers runs its operators"
         may_divide = execution.argument is ONE_ROW and execution.chunk_rows > 1
         if may_divide and (is_asked or self._may_pay(execution.context.root)):
@@ -190,7 +197,10 @@ class Division:
     def _in_parts(
         self, execution: Execution, limits: QueryLimits, is_asked: bool
     ) -> Generator[Chunk, None, bool]:
-        """Yield the rows of the parallel plan and return True, or yield none and return False."""
+        """Try to run the read in parallel, and yield its rows.
+
+        Returns False, having yielded nothing, if the caller must run the read serially instead.
+        """
         context, workers, budget = execution.context, limits.workers, execution.budget
         found = self._made(context.root)
         if found is None or workers is None:
@@ -231,7 +241,10 @@ class Division:
         return False
 
     def _learn(self, seconds: float, elapsed: float) -> None:
-        """Adapt later choices to a parallel run. ``seconds`` is all threads' processor time."""
+        """Use the times of a parallel run to decide how later runs execute.
+
+        ``seconds`` is the total processor time of all threads.
+        """
         if seconds < max(self._seconds / 2, LONG_SECONDS):  # the new parameters need less work
             self._runs, self._seconds = max(self._runs, 1), 0.0
         elif self._runs and elapsed > self._seconds:

@@ -47,7 +47,7 @@ _CHEAP_FUNCTIONS |= {"tofloat", "tointeger", "tolower", "tostring", "toupper"}
 _PARTS_MAX = 24
 # The maximum length of a string, and of a list or map, that counts as small.
 _CHARS_MAX, _MEMBERS_MAX = 256, 16
-# A sample serves this many runs. Then a new one includes the entities that were added since.
+# The number of runs that reuse a sample. It is then redrawn, to include newly added entities.
 _SAMPLE_USES = 32
 _UNUSED_RANDOM = Random(0)  # noqa: S311  # no cheap function is random
 
@@ -62,7 +62,7 @@ class RunValues(Struct, frozen=True):
 class Measurement(ABC):
     """A compiled probe, which measures one cardinality for the planner.
 
-    Threads share it, and at worst take a sample twice.
+    Threads share it without a lock. At worst, a sample is taken twice.
     """
 
     def size(self, root: GraphReads, values: RunValues | None) -> float | None:
@@ -81,7 +81,7 @@ class Measurement(ABC):
 
 
 def measurement_of(probe: Probe) -> Measurement | None:
-    """The measurement for a probe; None if that depends on rows, or might take long."""
+    """Compile a probe. Returns None if it depends on input rows, or might be slow to evaluate."""
     if isinstance(probe, IndexProbe):
         return _IndexCount(probe) if all(map(_is_cheap, probe.bounds.given)) else None
     if isinstance(probe, SampleProbe):
@@ -195,7 +195,10 @@ def _is_cheap_part(part: s.Expression) -> bool:
 
 
 def _are_usable(names: frozenset[str], context: Context) -> bool:
-    """Whether parameters are small and not null. A null turns an optional filter off."""
+    """Whether the named parameters are all small and not null.
+
+    Null is excluded because queries use it to turn an optional filter off.
+    """
     values = map(context.parameters.get, names)
     return all(value is not None and is_small(value) for value in values)
 

@@ -1,4 +1,4 @@
-"""Cardinality feedback: a run corrects the estimates of the next runs with the same values.
+"""Cardinality feedback: observed row counts correct later plans for the same parameters.
 
 No sample shows that one value of an index is far more common than the others, or how many rows pass
 a regular expression. So filters and lookups count their rows (``operators/row_counts.py``). If a
@@ -31,7 +31,7 @@ _RATIO_MAX, _ROWS_MIN = 16.0, 4.0
 _CANDIDATES_MIN = 4_000
 # Limits for one statement: the predicates that have corrections, and the corrections in total.
 _PREDICATES_MAX, _CORRECTIONS_MAX = 4, 64
-# A correction is withdrawn if the work grows by this factor.
+# A corrected estimate is withdrawn if its plan does more than this multiple of the earlier work.
 _GROWTH_MAX = 2
 # A plan without one of these steps has no join order to improve.
 _JOINS = (p.Cartesian, p.Expand, p.HashJoin, p.Repeat, p.ShortestPath, p.VariableExpand)
@@ -51,7 +51,10 @@ class _Correction(NamedTuple):
 
 
 class Observations:
-    """The corrections for one statement. Threads share it, and at worst lose a correction."""
+    """The corrected selectivities of one statement's predicates.
+
+    Threads share it without a lock. At worst, a correction is lost.
+    """
 
     __slots__ = ("_corrections", "_parameters")
 
@@ -68,7 +71,7 @@ class Observations:
         return {test: share for test, share in found.items() if share is not None}
 
     def watching(self, plan: p.Plan, operator: Operator) -> Operator:
-        """The root operator of a plan, in a form that reports its runs to ``learn``."""
+        """Wrap a plan's root operator to report each run to ``learn``, if the plan has joins."""
         has_joins = any(isinstance(node, _JOINS) for node in walk(plan))
         return _ObservedOperator(operator, self) if has_joins else operator
 
@@ -107,7 +110,7 @@ class Observations:
 
 
 class _ObservedOperator(Operator):
-    """Passes on the rows of a plan, and reports the run, also if it ends at a timeout."""
+    """Passes a plan's rows through, and then reports its row counts, even after a timeout."""
 
     __slots__ = ("_observations", "input")
 

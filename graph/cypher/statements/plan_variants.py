@@ -1,4 +1,4 @@
-"""The plans of one statement for values that select different numbers of rows.
+"""Parameter-sensitive plans: one statement has several plans for different selectivities.
 
 ``a.id > $x`` may select two nodes or all of them, and the best join order differs. Each plan
 records the cardinalities that it was made for (``planner/probes.py``). They are measured again
@@ -26,7 +26,8 @@ from rayft.graph.storage.reading.interface import GraphReads
 
 __all__ = ["PlanVariants"]
 
-# A plan is far off if a size is this many times larger or smaller than it has assumed.
+# A plan is not reused if a measured cardinality differs from its assumption by more than this
+# factor.
 _RATIO_MAX = 4.0
 # Sizes below this many rows are treated as equal.
 _ROWS_MIN = 4.0
@@ -51,7 +52,7 @@ class _Variant(NamedTuple, Generic[_Planned]):
 class PlanVariants(Generic[_Planned]):
     """The plan variants of a statement. ``current`` is the one that was chosen last.
 
-    Threads share it without a lock, because a lost update only makes a plan twice.
+    Threads share it without a lock, because a lost update only causes repeated planning.
     """
 
     __slots__ = ("_measurements", "_observations", "_variants", "current")
@@ -106,7 +107,7 @@ class PlanVariants(Generic[_Planned]):
 
 
 def _error(variant: _Variant[_Planned], sizes: _Sizes, observed: _Shares) -> float:
-    """The largest factor between a size or selectivity and the one that a plan has assumed."""
+    """The largest factor by which a cardinality or selectivity differs from a plan's assumption."""
     if variant.observed.keys() != observed.keys():
         return inf
     ratios = [_ratio(rows, sizes[each]) for each, rows in variant.assumed.items()]

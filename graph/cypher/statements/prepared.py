@@ -1,4 +1,4 @@
-"""Prepared statements: texts that were parsed, analysed and planned, kept for the next time.
+"""Prepared statements: parsed, analysed and planned once, and cached for later runs.
 
 There are three levels of cache:
 
@@ -70,15 +70,16 @@ class Executable:
     fields: tuple[str, ...]
     # Whether the plan has a Cartesian product of unconnected parts (``remarks.py``).
     multiplies: bool = False
-    # The same plan as a Python function, for small runs; None for a piece of a statement.
+    # The plan as a generated Python function, for small runs. None for a fragment of a batched
+    # statement.
     generated: Generated | None = None
-    # Runs the plan of a read in parts; None for a piece of a statement.
+    # Chooses between serial and parallel runs. None for a fragment of a batched statement.
     division: Division | None = None
 
 
 @dataclass(slots=True)
 class _Plans:
-    """The plans of one shape for users with the same restrictions."""
+    """The cached plans of one statement, for all users with the same access restrictions."""
 
     executables: dict[Hashable, PlanVariants[Executable]] = field(default_factory=dict)
     latest: tuple[weakref.ref[Schema], Hashable, PlanVariants[Executable]] | None = None
@@ -120,7 +121,7 @@ class Shape:
         self.text = text
         self.remarks = analysed.remarks if text else ()
         self.statement = analysed.statement
-        # The pieces into which CALL { } IN TRANSACTIONS splits it (``graph.in_transactions``).
+        # The fragments of a statement with CALL { } IN TRANSACTIONS (``graph.in_transactions``).
         self.pieces: tuple[Shape, ...] = ()
         # Set if the statement calls a procedure that commits in batches. It turns the arguments of
         # a call into the statement to run.
@@ -128,7 +129,7 @@ class Shape:
         self.procedures = procedures
         self.functions = functions or {}
         self._plans = _Plans()
-        self._counted: tuple[Counted, ...] = ()  # the counts that any of the plans depends on
+        self._counted: tuple[Counted, ...] = ()  # the label and type counts that the plans use
         # The cache of ``_magnitude``: the version of the graph's counts, and the result for it.
         self._measured: tuple[object, Hashable] = None, None
         # Restricted users have their own plans, because a plan depends on the counts and indexes
@@ -163,7 +164,7 @@ class Shape:
         return found
 
     def planned(self, root: GraphReads) -> Executable | None:
-        """The plan that ``executable`` would give for a root without restrictions, if it exists."""
+        """Return the cached plan for an unrestricted user, or None. This never plans."""
         latest, magnitude = self._plans.latest, self._magnitude(root)
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2].current
@@ -171,16 +172,16 @@ class Shape:
         return None if found is None else found.current
 
     def explained(self, root: GraphReads, values: RunValues) -> Executable:
-        """Make a fresh plan, since a cached one may have the counts of another database."""
+        """Plan anew for EXPLAIN or PROFILE. A cached plan may show another database's counts."""
         return PlanVariants(self._plan, root, values, self._observations(root)).current
 
     def _observations(self, root: GraphReads) -> Observations:
-        """The selectivities that runs with the restrictions of this root have observed."""
+        """The selectivities observed for users with the same access restrictions as ``root``."""
         plans = self._plans if root.restrictions is None else self._plans_for(root.restrictions)
         return plans.observations
 
     def _magnitude(self, root: GraphReads) -> Hashable:
-        """The ``graph_magnitude``, which is counted again only after a count may have changed."""
+        """The graph's rough size (``graph_magnitude``), cached until a count may have changed."""
         if type(root) is not Root:
             return graph_magnitude(root, self._counted)
         epochs = root.alive.epoch, root.labels_members.epoch, root.topology.epoch
@@ -263,7 +264,7 @@ class Prepared:
 
     @property
     def in_transactions(self) -> bool:
-        """Whether it commits as it goes, and so cannot be a part of another transaction."""
+        """Whether the statement commits in batches, and so cannot be part of a transaction."""
         return bool(self.shape.pieces) and self.mode is not Mode.EXPLAIN
 
     @property

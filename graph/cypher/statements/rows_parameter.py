@@ -12,7 +12,10 @@ __all__ = ["rows_parameter"]
 
 
 def rows_parameter(prepared: Prepared) -> str | None:
-    """The parameter that a write reads only by UNWIND. A run may give it as a ``ListVector``."""
+    """Return the name of a parameter that a write uses only as the source of an UNWIND.
+
+    The caller may pass that parameter in columnar form, as a ``ListVector``.
+    """
     statement = prepared.shape.statement
     if prepared.kind != "write" or prepared.shape.pieces or not isinstance(statement, Query):
         return None

@@ -1,8 +1,8 @@
 """The syntax tree of a Cypher query: frozen dataclasses, one per production.
 
 The parser makes these and nothing else does. ``position`` is an offset into the query text, for
-error messages; it takes no part in equality, so equal expressions compare equal wherever they
-stand (grouping keys rely on that). ``Query`` is the root of data queries, ``SchemaCommand`` and
+error messages; it is ignored in comparisons, so equal expressions compare equal wherever they
+appear (grouping keys rely on that). ``Query`` is the root of data queries, ``SchemaCommand`` and
 ``ShowCommand`` of the others.
 """
 

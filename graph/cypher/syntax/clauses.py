@@ -70,7 +70,8 @@ class Projection:
     keys: frozenset[str] | None = None
 
 
-# Marks a WITH that replaces a RETURN. Its columns may hide variables from outside a subquery.
+# The ``With.word`` of a WITH that the parser generates in place of a RETURN. The columns of such a
+# WITH may shadow variables from outside a subquery.
 REPLACING = "RETURN"
 
 
@@ -99,7 +100,7 @@ class Create(Clause):
 
 @dataclass(frozen=True, slots=True)
 class SetProperty:
-    """``subject.key = value`` (null removes)."""
+    """The SET item ``subject.key = value``. A null value removes the property."""
 
     subject: Expression
     key: str
@@ -133,7 +134,7 @@ class SetProperties:
 
 @dataclass(frozen=True, slots=True)
 class AddToMap:
-    """``subject += map``, where the subject is a property or a part of one."""
+    """The SET item ``subject += map``, where the subject is a property or a map nested in one."""
 
     MISUSE: ClassVar[str] = "+= takes a Map; to add anything else, write SET n.key = n.key + value"
 

@@ -14,7 +14,7 @@ from rayft.graph.cypher.syntax.expressions import Parameter, Variable
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.syntax.statements import Mode, ShowCommand
 
-# A name or a string as it is written, or the parameter that holds it.
+# A name or string in a command: either the literal text, or a parameter that supplies it.
 Text: TypeAlias = str | Parameter
 
 
@@ -29,8 +29,8 @@ class Command:
     """A parsed command: its action, and the clauses around it.
 
     ``name`` is its first keywords, such as ``CREATE USER``. ``selection`` is the YIELD, WHERE and
-    RETURN that apply to its rows. ``version`` is that of Cypher, if the text names one. ``secret``
-    says that the text may hold a password.
+    RETURN that apply to its rows. ``version`` is the Cypher version, if the text names one.
+    ``secret`` says that the text may hold a password.
     """
 
     action: Action
@@ -292,7 +292,10 @@ class WrittenCondition:
 
 @dataclass(frozen=True, slots=True)
 class ChangePrivileges(Action):
-    """GRANT, DENY or REVOKE of privileges. No ``databases``, ``names`` or ``keys`` means ``*``."""
+    """GRANT, DENY or REVOKE of privileges.
+
+    An empty ``databases``, ``names`` or ``keys`` stands for ``*``.
+    """
 
     # One of GRANT, DENY, REVOKE, REVOKE GRANT, REVOKE DENY and GRANT ONLY. The last is Memgraph's
     # older form of GRANT, which replaces the existing permissions.
@@ -315,7 +318,7 @@ class ChangePrivileges(Action):
 
 @dataclass(frozen=True, slots=True)
 class SetRoles(Action):
-    """Memgraph's SET ROLE and CLEAR ROLE: a user has these roles, and no others."""
+    """Memgraph's SET ROLE and CLEAR ROLE, which replace all roles of a user."""
 
     user: Text
     roles: tuple[Text, ...]
@@ -359,7 +362,7 @@ class ShowRoles(Action):
 
 @dataclass(frozen=True, slots=True)
 class ShowPrivileges(Action):
-    """The privileges of these users, or of these roles; with neither, those of all roles."""
+    """SHOW PRIVILEGES for the given users or roles, or for all roles if neither is given."""
 
     users: tuple[Text, ...] = ()
     roles: tuple[Text, ...] = ()
@@ -401,8 +404,8 @@ class ShowOutcome(Action):
 class TransactionStep:
     """One SHOW TRANSACTIONS or TERMINATE TRANSACTIONS of a statement that may have several.
 
-    A variable among ``ids`` is a column of an earlier step, or else an id without quotes. None is
-    the literal null.
+    A ``Variable`` in ``ids`` refers to a column of an earlier step, or else is an unquoted
+    transaction id. None stands for the literal null.
     """
 
     terminates: bool
@@ -525,9 +528,9 @@ class BranchAction(Action):
 class CreateBranch(BranchAction):
     replaces: bool = False
     if_not_exists: bool = False
-    lifetime: Text | int | None = None  # the number behind EXPIRES IN
+    lifetime: Text | int | None = None  # the number after EXPIRES IN
     unit_seconds: int = 1
-    as_of: Text | None = None  # a moment or a bookmark
+    as_of: Text | None = None  # a timestamp or a bookmark
 
 
 @dataclass(frozen=True, slots=True)
@@ -573,7 +576,7 @@ class ErasePast(Action):
 @dataclass(frozen=True, slots=True)
 class ResetDatabase(Action):
     name: Text
-    to: Text  # a moment or a bookmark
+    to: Text  # a timestamp or a bookmark
 
 
 @dataclass(frozen=True, slots=True)
@@ -598,7 +601,7 @@ class RestorePart(Action):
 
 @dataclass(frozen=True, slots=True)
 class NoEffect(Action):
-    """A command of Memgraph that needs no action here, with its result."""
+    """A Memgraph command that is accepted but does nothing, with the fixed result to return."""
 
     columns: tuple[str, ...] = ()
     rows: tuple[tuple[Any, ...], ...] = ()

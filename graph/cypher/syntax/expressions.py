@@ -1,4 +1,4 @@
-"""Expressions: everything that has a value in a row."""
+"""The syntax tree nodes for expressions."""
 
 from __future__ import annotations
 
@@ -163,7 +163,7 @@ class IsNull(Expression):
 
 @dataclass(frozen=True, slots=True)
 class IsTyped(Expression):
-    """``IS :: type``: whether a value has one of some types; never null."""
+    """The type predicate ``operand IS :: type``. Its result is never null."""
 
     operand: Expression
     type: ValueType
@@ -181,7 +181,7 @@ class IsNormalized(Expression):
 
 @dataclass(frozen=True, slots=True)
 class HasLabels(Expression):
-    """``n:A:B`` as a predicate: all of the labels (or, for a relationship, the type)."""
+    """The predicate ``n:A:B``: a node has all the labels, or a relationship has the type."""
 
     subject: Expression
     labels: tuple[str, ...]
@@ -262,9 +262,9 @@ class Reduce(Expression):
 
 @dataclass(frozen=True, slots=True)
 class PatternPredicate(Expression):
-    """``(a)-[:R]->(b)`` where a boolean is expected, ``EXISTS { pattern [WHERE ...] }``.
+    """A test of whether a pattern has a match, such as ``WHERE (a)-[:R]->(b)``.
 
-    ``form``: ``pattern`` (bare), ``exists`` (``exists((a)-->(b))``) or ``subquery``
+    ``form`` is ``pattern`` (bare), ``exists`` (``exists((a)-->(b))``) or ``subquery``
     (``EXISTS { }``, the only one that may introduce variables).
     """
 

@@ -19,11 +19,12 @@ GDS = "gds."
 # The release of Graph Data Science (GDS) whose names, options and columns Rayft follows. Version 2
 # of the GDS client needs release 2.13.
 VERSION = "2.13.0"
-# Both a procedure and an aggregating function.
+# This name denotes both a procedure and an aggregating function.
 PROJECT = "gds.graph.project"
 # The lower-case prefixes of the functions that read or change the catalog.
 CATALOG_FUNCTIONS = ("gds.graph.", "gds.util.nodeproperty")
-# The ``detail`` of the error by which a server in read mode sends a statement to the leader.
+# The ``detail`` of the error that a server raises if a statement in read mode changes the graph
+# catalog. The statement is then sent to the leader.
 CHANGES_CATALOG = "ChangesCatalog"
 PROGRESS_COLUMNS = (
     "username",
@@ -42,7 +43,7 @@ _RENAMED = (("alpha.", ""), ("beta.", ""), ("graph.create", "graph.project"))
 
 
 def missing_gds_name(name: str, known: Iterable[str]) -> str:
-    """The end of the message for an unknown ``gds`` name, which suggests the nearest one."""
+    """Build the hint for an unknown ``gds`` name's error, which suggests the closest name."""
     names = {each.lower(): each for each in known if each.startswith(GDS)}
     wanted = name[:_NAME_CHARS_MAX].lower()
     for old, new in _RENAMED:

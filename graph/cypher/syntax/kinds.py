@@ -2,9 +2,9 @@
 
 A kind is a string: ``any``, ``null``, ``boolean``, ``integer``, ``float``, ``string``, ``map``,
 ``node``, ``relationship``, ``path``, ``point``, ``temporal`` (an instant), ``duration`` or
-``list of <kind>``. ``any`` says nothing;
-every kind may also be null at run time. Analysis refuses only what can never be right, so
-where two kinds meet and differ the answer is ``any``.
+``list of <kind>``. ``any`` means that the type is unknown. A value of any kind may be null at run
+time. The analysis refuses only definite errors, so an expression that may have either of two kinds
+gets the kind ``any``.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ def common(first: str, second: str) -> str:
 
 
 def shown(kind: str) -> str:
-    """The kind in the spelling of error messages.
+    """Format a kind for an error message.
 
     >>> shown("list of node")
     'List<Node>'

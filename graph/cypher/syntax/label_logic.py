@@ -1,8 +1,8 @@
 """Static analysis of label expressions.
 
-The planner asks: which labels must a node have (to start from the rarest), of which must it have
-one (to start from their union), and which types may a relationship have (so that an expansion
-walks no others)? An answer may allow too much, never too little.
+The planner needs to know the labels that a node must have (to scan the rarest), the labels of which
+it must have one (to scan their union), and the types that a relationship may have (to expand only
+those). The results are conservative: they never exclude an entity that matches.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ def joined(operator: str, terms: Iterable[LabelTerm], position: int = -1) -> Lab
 
 
 def names_of(term: LabelTerm, operator: str) -> tuple[str, ...] | None:
-    """The names, if the term is a name or names joined by ``operator`` and nothing else."""
+    """Return the names of a term that only joins plain names with ``operator``; else None."""
     terms = term.terms if isinstance(term, LabelJunction) and term.operator == operator else (term,)
     names = tuple(each.name for each in terms if isinstance(each, LabelName))
     return names if len(names) == len(terms) else None
@@ -92,7 +92,7 @@ def assigned(term: LabelTerm) -> tuple[tuple[str, ...], tuple[Expression, ...]] 
 
 
 def conjuncts_of(term: LabelTerm) -> tuple[LabelTerm, ...]:
-    """The terms that must all hold."""
+    """Split a label expression at its top-level ``&``."""
     return term.terms if isinstance(term, LabelJunction) and term.operator == "&" else (term,)
 
 
@@ -113,9 +113,9 @@ def alternatives(term: LabelTerm) -> tuple[tuple[str, ...], ...] | None:
 
 
 def allowed_types(term: LabelTerm) -> tuple[tuple[str, ...] | None, bool]:
-    """Return the types that may satisfy the term (None for any), and whether all of them do.
+    """Return the relationship types that may satisfy the term, and whether that set is exact.
 
-    An empty tuple means that no relationship can pass.
+    None stands for all types. An empty tuple means that no relationship can match.
     """
     if isinstance(term, LabelName):
         return (term.name,), True

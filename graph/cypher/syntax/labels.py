@@ -1,8 +1,8 @@
-"""Label expressions: terms after a colon that are more than a list of names.
+"""The syntax tree nodes for label expressions, such as ``A|B&!C``.
 
 ``A|B&!C`` is a tree of terms. The same tree serves nodes, which have any number of labels, and
 relationships, which have exactly one type. Plain lists (``:A:B``, ``:A&B`` of a node, ``:R|S`` of a
-relationship) are tuples of names in the pattern itself and never come here.
+relationship) do not use these nodes: the pattern stores them as tuples of names.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class LabelName(LabelTerm):
 
 @dataclass(frozen=True, slots=True)
 class AnyLabel(LabelTerm):
-    """``%``: any label at all; true of every relationship."""
+    """The wildcard ``%``, which matches any node that has a label, and every relationship."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -43,7 +43,8 @@ __all__ = [
 _TEMPORAL: Final = (Date, DateTime, Duration, Time)
 _SCALARS: Final = frozenset((type(None), bool, int, float, str, *_TEMPORAL))
 _PLAIN_NAME: Final = re.compile(r"[^\W\d]\w*", re.ASCII)
-# Characters that control a terminal, or that no file in UTF-8 can hold.
+# Escape sequences for control characters, line separators, and surrogates, which UTF-8 cannot
+# encode.
 CONTROLS: Final = {
     code: f"\\u{code:04x}"
     for code in (*range(32), *range(127, 160), 0x2028, 0x2029, *range(0xD800, 0xE000))
@@ -66,7 +67,7 @@ def quoted_name(name: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Notation:
-    """A way to write values. ``scalar`` formats one that has no other values in it."""
+    """An output format for nested values. ``scalar`` formats the values at the leaves."""
 
     scalar: Callable[[Any], str]
     taken: Callable[[Any], Iterable[Any]] = iter  # selects the list or map items to write
@@ -102,7 +103,7 @@ class _Notation:
 
 
 def scalar_text(value: Any) -> str:
-    """The usual text of a value that has no other values in it."""
+    """Format a scalar value as plain text. Strings are not quoted."""
     if isinstance(value, str):
         return value
     if isinstance(value, float) and not math.isfinite(value):
@@ -140,7 +141,7 @@ def _shown(value: Any) -> str:
 
 
 def short_text(value: Any, chars_max: int) -> str:
-    """Format a value in at most ``chars_max`` characters, reading no more of it than that."""
+    """Format a value in at most ``chars_max`` characters, without traversing all of a large one."""
     members = count()  # each item takes at least one character, so ``chars_max`` items suffice
     notation = _Notation(
         _short, lambda items: takewhile(lambda _: next(members) < chars_max, items)
@@ -171,7 +172,7 @@ def _literal(value: Any) -> str:
     if isinstance(value, _TEMPORAL):
         return f'{temporal_function(value)}("{temporal_text(value)}")'
     if isinstance(value, (bytes, bytearray)):
-        # Cypher has no literal for bytes. APOC's function makes them of a string.
+        # Cypher has no literal for bytes, so use an APOC function that converts a string to bytes.
         text = literal(value.decode("latin-1"))
         return f'apoc.util.compress({text}, {{compression: "NONE", charset: "ISO-8859-1"}})'
     if isinstance(value, NumberVector):

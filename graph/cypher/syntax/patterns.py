@@ -1,4 +1,4 @@
-"""Patterns: nodes and relationships as MATCH, CREATE and MERGE write them."""
+"""The syntax tree nodes for the patterns of MATCH, CREATE and MERGE."""
 
 from __future__ import annotations
 
@@ -32,9 +32,10 @@ class PathMode(Enum):
 
 @dataclass(frozen=True, slots=True)
 class NodePattern:
-    """``(variable:A:B {key: value} WHERE predicate)``. ``properties``: a MapLiteral or a Parameter.
+    """A node pattern: ``(variable:A:B {key: value} WHERE predicate)``.
 
-    ``test``: the label expression where it is more than a list of labels; ``labels`` is then empty.
+    ``properties`` is a MapLiteral or a Parameter. A plain list of labels is stored in ``labels``.
+    Any other label expression is stored in ``test``, and ``labels`` is then empty.
     """
 
     variable: str | None
@@ -85,10 +86,10 @@ class QuantifiedPath:
 
 @dataclass(frozen=True, slots=True)
 class PathSelector:
-    """``SHORTEST 2 GROUPS``: which paths between the same two nodes are wanted.
+    """A selector such as ``SHORTEST 2 GROUPS``, which chooses among paths with the same ends.
 
-    The ``count`` shortest (a Literal or Parameter) or, with ``groups``, all paths that have one of
-    the ``count`` smallest lengths.
+    It selects the ``count`` shortest paths, or with ``groups``, all paths that have one of the
+    ``count`` smallest lengths. ``count`` is a Literal or a Parameter.
     """
 
     count: Expression
@@ -116,5 +117,5 @@ class PathPattern:
 
     @property
     def singles(self) -> tuple[RelationshipPattern, ...]:
-        """The relationships without the quantified paths."""
+        """The path's own relationship patterns, excluding its quantified subpaths."""
         return tuple(s for s in self.relationships if isinstance(s, RelationshipPattern))

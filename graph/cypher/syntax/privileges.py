@@ -1,4 +1,4 @@
-"""The privileges that GRANT, DENY and REVOKE can name, and which of them include which.
+"""The privileges that GRANT, DENY and REVOKE can name, and their hierarchy.
 
 Every privilege in this table is enforced. The parser refuses all others.
 """
@@ -25,7 +25,7 @@ __all__ = [
 
 NODE: Final = "NODE"
 RELATIONSHIP: Final = "RELATIONSHIP"
-# Memgraph's privileges whose denial nothing here would enforce, and what to do instead.
+# The Memgraph privileges for which Rayft could not enforce a DENY, each with advice for the user.
 NEVER_DENIED: Final = {
     "MERGE": "Deny CREATE",
     "DUMP": "A dump has only what its user may read, so deny MATCH",
@@ -46,7 +46,7 @@ class Qualifier(Enum):
     """The kind of qualifier that may narrow a privilege."""
 
     NONE = auto()
-    ELEMENTS = auto()  # NODES, RELATIONSHIPS or ELEMENTS behind the graph
+    ELEMENTS = auto()  # NODES, RELATIONSHIPS or ELEMENTS after the graph's name
     KEYS = auto()  # property keys in braces, and elements
     LABELS = auto()
     USERS = auto()  # names in parentheses
@@ -157,7 +157,7 @@ _P: Final = PrivilegeAction
 
 
 def _graph(words: str, qualifier: Qualifier, spellings: str = "") -> PrivilegeDefinition:
-    """Define a privilege on a graph. ``graph/privileges.py`` says which include which."""
+    """Define a privilege on a graph. The hierarchy of these is in ``graph/privileges.py``."""
     return PrivilegeDefinition(PrivilegeScope.GRAPH, words, spellings, qualifier=qualifier)
 
 
@@ -292,6 +292,6 @@ DEFINITIONS: Final[Mapping[PrivilegeAction, PrivilegeDefinition]] = {
 
 @cache
 def included_in(action: PrivilegeAction) -> frozenset[PrivilegeAction]:
-    """A privilege on a database or the DBMS, and all that it includes."""
+    """Return a database or DBMS privilege together with all privileges that it includes."""
     children = (child for child, each in DEFINITIONS.items() if each.parent is action)
     return frozenset({action}).union(*map(included_in, children))

@@ -14,7 +14,7 @@ FILES: Final = (
     "rows as a parameter to UNWIND $rows AS row"
 )
 
-# A regular expression for names in lower case, and the advice.
+# Maps a regular expression that matches lower-case names to the advice for those names.
 _TABLE: Final = {
     # Memgraph and APOC
     "toenum": ENUMS,

@@ -9,9 +9,9 @@ from rayft.graph.cypher.syntax.expressions import Expression
 
 @dataclass(frozen=True, slots=True)
 class Lambda(Expression):
-    """``(relationship, node, path, weight | body)``: a value for each step of a path.
+    """A lambda ``(relationship, node, path, weight | body)``, evaluated for each hop of a path.
 
-    ``variables`` are two to four names, in this order; they are bound within ``body`` alone.
+    ``variables`` holds the first two to four of these names. They are in scope only in ``body``.
     """
 
     variables: tuple[str, ...]
@@ -23,8 +23,8 @@ class PathSearch:
     """A path search in a relationship pattern, such as Memgraph's ``*BFS``.
 
     ``kind``: ``"one"`` (a path with the fewest relationships), ``"all"`` (all of these),
-    ``"lightest"`` (a path of the smallest weight) or ``"all lightest"``. ``weight``: of one step;
-    ``total``: the variable that takes the weight of the path.
+    ``"lightest"`` (a path of the smallest weight) or ``"all lightest"``. ``weight`` computes the
+    weight of one hop, and ``total`` names the variable that receives the path's total weight.
     """
 
     kind: str

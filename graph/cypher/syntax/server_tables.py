@@ -1,7 +1,7 @@
 """The columns of SHOW TRANSACTIONS and SHOW DATABASES, whose rows the engine does not know.
 
-Where such a command is a clause of a query, whoever runs the query gives its rows as a parameter
-(``parameter_of``): a list of maps by these columns. A missing key means null.
+If such a command is a clause of a query, the caller passes its rows in a hidden parameter
+(``parameter_of``), as a list of maps keyed by these columns. A missing key means null.
 """
 
 from __future__ import annotations

@@ -10,9 +10,9 @@ from rayft.graph.cypher.syntax.clauses import Clause, Projection
 from rayft.graph.cypher.syntax.expressions import Expression, Parameter
 from rayft.graph.cypher.syntax.types import ValueType
 
-# The kind that DROP ALL INDEXES and DROP ALL CONSTRAINTS have.
+# The ``SchemaCommand.kind`` of DROP ALL INDEXES and DROP ALL CONSTRAINTS.
 EVERY: Final = "every"
-# The target of ALTER CURRENT GRAPH TYPE.
+# The ``SchemaCommand.target`` of ALTER CURRENT GRAPH TYPE.
 GRAPH_TYPE: Final = "graph type"
 
 
@@ -77,9 +77,10 @@ class SchemaCommand:
     """CREATE or DROP of an index or of a constraint, or a command for time to live.
 
     ``action``: ``create`` or ``drop``; ``target``: ``index`` or ``constraint``; ``kind``: as in
-    ``graph.storage.schema``, or ``EVERY``. ``name`` may be given (Neo4j), also by a parameter, or
-    label and properties (Memgraph), or both. The target ``ttl`` also has the action ``stop``.
-    The target ``GRAPH_TYPE`` has a ``body``, and the actions of ``parser/graph_types.py``.
+    ``graph.storage.schema``, or ``EVERY``. The index or constraint is identified by ``name``
+    (Neo4j; it may be a parameter), by label and properties (Memgraph), or by both. The target
+    ``ttl`` also has the action ``stop``. The target ``GRAPH_TYPE`` has a ``body``, and the actions
+    of ``parser/graph_types.py``.
     """
 
     action: str
@@ -122,7 +123,7 @@ class ShowCommand:
     types: tuple[str, ...] = ()
     # Strings or lists of strings that select rows by their first column. Empty means all rows.
     names: tuple[Expression, ...] = ()
-    # Where YIELD stands in the text.
+    # The offset of YIELD in the query text.
     position: int = field(default=-1, compare=False, repr=False, kw_only=True)
 
 

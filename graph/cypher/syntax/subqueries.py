@@ -1,4 +1,4 @@
-"""Clauses that hold clauses: CALL { }, FOREACH; and FINISH, which ends a query without rows."""
+"""The syntax tree nodes for CALL { }, FOREACH and FINISH."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class CallSubquery(Clause):
 
 @dataclass(frozen=True, slots=True)
 class Foreach(Clause):
-    """``FOREACH (variable IN source | clauses)``: the clauses only update."""
+    """``FOREACH (variable IN source | clauses)``, which may contain only updating clauses."""
 
     variable: str
     source: Expression

@@ -95,7 +95,7 @@ _AGGREGATES = frozenset(
 )
 AGGREGATES = _AGGREGATES | {name for name, older in GQL_NAMES.items() if older in _AGGREGATES}
 
-# The accumulator of the ``reduce`` that stands for an ``allReduce``.
+# The name of the accumulator in the ``reduce`` to which ``allReduce`` is rewritten.
 REDUCED_PAIR = " pair"
 
 UPDATING = (Create, Merge, syntax.Set, syntax.Remove, syntax.Delete, syntax.Foreach)
@@ -180,12 +180,12 @@ def declared_anew(clause: Clause) -> set[str]:
 
 
 def returns_rows(query: syntax.Query) -> bool:
-    """Whether the query ends in RETURN; a subquery that does not leaves its rows as they are."""
+    """Whether the query ends in RETURN. A subquery without it leaves the outer rows unchanged."""
     return isinstance(query.parts[0].clauses[-1], syntax.Return)
 
 
 def concludes(clause: Clause) -> bool:
-    """Whether a query may end with this clause, wherever the query stands."""
+    """Whether this clause is a valid last clause of any query, including a subquery."""
     if isinstance(clause, syntax.CallSubquery):
         return not returns_rows(clause.query)
     if isinstance(clause, syntax.CallProcedure):
@@ -203,7 +203,7 @@ def walk(expression: Expression) -> Iterator[Expression]:
 
 
 def rebuild(expression: Expression, change: Callable[[Expression], Expression]) -> Expression:
-    """The expression with ``change`` applied to each child; itself if nothing changed."""
+    """Apply ``change`` to each child of an expression. Return the original if none changes."""
     changed: dict[str, object] = {}
     for name in _fields(type(expression)):
         old = getattr(expression, name)
@@ -232,7 +232,7 @@ def _rebuilt(value: object, change: Callable[[Expression], Expression]) -> objec
 
 
 def is_aggregate(expression: Expression) -> bool:
-    """Whether this very node is an aggregation."""
+    """Whether the expression itself, ignoring its operands, calls an aggregate function."""
     if isinstance(expression, syntax.CountStar):
         return True
     return isinstance(expression, syntax.FunctionCall) and expression.name in AGGREGATES
@@ -252,7 +252,7 @@ def aggregates(expression: Expression) -> bool:
 
 
 def bound_variables(expression: Expression) -> tuple[str, ...]:
-    """The lambda variables that this very node binds in its bodies."""
+    """The local variables that the expression itself declares, like ``x`` in ``[x IN list]``."""
     if isinstance(expression, (syntax.ListComprehension, syntax.Quantifier)):
         return (expression.variable,)
     if isinstance(expression, syntax.Reduce):
@@ -263,7 +263,7 @@ def bound_variables(expression: Expression) -> tuple[str, ...]:
 
 
 def _outside(expression: Expression) -> tuple[Expression, ...]:
-    """The children of a binding node that lie outside the scope of its variables."""
+    """The operands of a comprehension, quantifier or ``reduce`` that cannot see its variables."""
     if isinstance(expression, (syntax.ListComprehension, syntax.Quantifier)):
         return (expression.source,)
     if isinstance(expression, syntax.Reduce):

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class TypeName:
-    """One type by its name in Neo4j's manual, whatever synonym was written.
+    """A single value type, under its canonical name from Neo4j's manual.
 
-    ``ANY`` is every value, ``PROPERTY VALUE`` what can be stored, ``NOTHING`` no value at all.
-    ``element`` is what a ``LIST`` holds. With ``not_null``, null is none of its values. A
-    ``VECTOR`` may have ``coordinates`` (``rayft.graph.values.number_vectors``) and a ``dimension``.
+    ``ANY`` includes every value, ``PROPERTY VALUE`` every storable value, and ``NOTHING`` no value.
+    ``element`` is the element type of a ``LIST``, and ``not_null`` excludes null. A ``VECTOR`` may
+    have ``coordinates`` (``rayft.graph.values.number_vectors``) and a ``dimension``.
     """
 
     name: str
@@ -31,7 +31,7 @@ class TypeName:
 
 @dataclass(frozen=True, slots=True)
 class ValueType:
-    """A type, or several of which a value may have any: ``INTEGER | STRING``."""
+    """A union of one or more types, such as ``INTEGER | STRING``."""
 
     alternatives: tuple[TypeName, ...]
 

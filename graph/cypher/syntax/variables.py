@@ -142,7 +142,8 @@ def joined_by(operator: str, operands: list[Expression]) -> Expression:
 def free_variables(node: object) -> frozenset[str]:
     """Variables that the tree reads, without those that it binds itself (``x IN list``).
 
-    Variables inside a pattern count as free: the caller intersects with what is bound.
+    Variables inside a pattern count as free: the caller must intersect the result with the
+    variables in scope.
     """
     if type(node) is Variable:
         return frozenset((node.name,))
@@ -181,7 +182,7 @@ def _free_around(node: Lambda | ListComprehension | Quantifier | Reduce) -> Name
 def with_children(tree: _Tree, change: Callable[[object], object]) -> _Tree:
     """Apply ``change`` to each child of a node or tuple. Return ``tree`` itself if none changes."""
     if isinstance(tree, tuple):
-        # A loop, since a comprehension would take a frame of the stack for each level of the tree.
+        # Use a loop, because a comprehension would cost an extra stack frame per tree level.
         parts, is_changed = [], False
         for old in tree:
             if TREE_FIELDS[type(old)] is not None:

@@ -33,7 +33,7 @@ __all__ = ["column_names", "with_named_columns"]
 
 
 def with_named_columns(query: Query, given: Iterable[str]) -> Query:
-    """The query with the names of columns in place of ``RETURN *``.
+    """Replace each ``RETURN *`` of a query with an explicit list of columns.
 
     ``given`` are the input variables of each part of the query. Raises ``CypherSyntaxError`` if a
     RETURN would have no columns.

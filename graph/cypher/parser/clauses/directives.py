@@ -7,9 +7,9 @@
     CALL name(...) PROCEDURE MEMORY LIMIT 100 MB YIELD ...                    in it
     QUERY MEMORY LIMIT 100 MB | UNLIMITED                                     behind it
 
-Hints and limits change nothing: the planner finds the indexes by itself, and the server's own
-limits hold. PERIODIC COMMIT commits after the given number of rows of the first clause, as ``CALL
-(*) { ... } IN TRANSACTIONS OF 1000 ROWS`` does.
+Hints and limits are ignored: the planner chooses indexes itself, and the server's own limits apply.
+PERIODIC COMMIT commits after the given number of rows of the first clause, as
+``CALL (*) { ... } IN TRANSACTIONS OF 1000 ROWS`` does.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _UNITS: Final = ("MB", "KB")
 
 
 def read_directives(parser: TokenCursor) -> Expression | None:
-    """Read any ``USING ...`` directives. Return the batch size of PERIODIC COMMIT, or None."""
+    """Parse any ``USING ...`` directives. Return the batch size of PERIODIC COMMIT, or None."""
     rows: Expression | None = None
     if not parser.accept_word("USING"):
         return None

@@ -40,7 +40,7 @@ def grouped(
 ) -> tuple[With | None, _Projecting]:
     """Rewrite a clause with GROUP BY. Return a WITH to insert before it (or None), and the clause.
 
-    Raises ``CypherSyntaxError``: a column is neither made of the keys nor an aggregate.
+    Raises ``CypherSyntaxError`` if a column is neither an aggregate nor computed from the keys.
     """
     projection, items = clause.projection, clause.projection.items
     totals = tuple(replace(item, aliased=True) for item in items if aggregates(item.expression))

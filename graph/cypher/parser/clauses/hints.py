@@ -6,8 +6,8 @@
     USING SCAN n:Label
     USING JOIN ON n, m
 
-The planner knows the indexes and counts rows itself, so a hint changes nothing; but one for an
-index that does not exist is worth a notification (``remarks.py``).
+Hints do not affect the plan, because the planner chooses indexes by its own row counts. A hint that
+names a missing index causes a notification (``remarks.py``).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _KINDS = ("RANGE", "TEXT", "POINT")
 
 
 def read_hints(parser: TokenCursor) -> tuple[IndexHint, ...]:
-    """Read the USING hints that follow, if there are any."""
+    """Parse the USING hints that follow, if there are any."""
     hints: list[IndexHint] = []
     while parser.kinds[parser.at] == "NAME":
         position = parser.starts[parser.at]

@@ -41,7 +41,7 @@ _ENDS = ("EOF", ";", "}", "UNION")
 
 
 def read_load_csv(parser: Parser) -> CallProcedure | None:
-    """Read a LOAD CSV clause if one is next."""
+    """Parse a LOAD CSV clause if one is next."""
     begin = parser.at
     if not parser.accept_word("LOAD"):
         return None

@@ -114,7 +114,7 @@ def _with_values(part: Part, values: dict[Expression, Expression]) -> Part:
 
 
 def _set(variable: str, properties: tuple[Expression, ...]) -> tuple[SetItem, ...]:
-    """The SET items for the properties of a MERGE call, where a null map sets none."""
+    """Build ``SET variable += map`` for the maps passed to a merge procedure. Null sets nothing."""
     none = MapLiteral(())
     return tuple(
         SetProperties(

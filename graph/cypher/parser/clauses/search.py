@@ -1,4 +1,4 @@
-"""SEARCH, by which MATCH takes its node or relationship from a vector or full-text index.
+"""Parses SEARCH, which binds a variable of a MATCH from a vector or full-text index.
 
 ::
 
@@ -23,7 +23,7 @@ those. Ids take far less memory than rows, so the pattern is matched again from 
 If the search follows ``WITH DISTINCT m``, the values of ``m`` are collected in a list, and the
 COLLECT subquery begins by unwinding that list.
 
-The same procedure answers for PLAIN TEXT and for several indexes. Its arguments are the sources
+The same procedure handles PLAIN TEXT and searches of several indexes. Its arguments are the sources
 (index, form, query, analyzer), the values of SKIP and LIMIT, and the ids.
 """
 
@@ -96,7 +96,7 @@ class _SearchedIndex(NamedTuple):
 
 
 def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
-    """Read the optional SEARCH of a MATCH.
+    """Parse the optional SEARCH of a MATCH.
 
     Return a clause to insert before the MATCH (or None), and the clause that replaces the MATCH.
     """
@@ -131,7 +131,7 @@ def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
 
 
 def read_search_after(parser: Parser, clauses: list[Clause]) -> tuple[Clause | None, Clause | None]:
-    """Read a SEARCH that has no MATCH of its own, if one comes. It means ``MATCH (m) SEARCH m``."""
+    """Parse an optional SEARCH that directly follows a WITH, as ``MATCH (m) SEARCH m``."""
     at = parser.at
     if not clauses or not isinstance(clauses[-1], With) or not parser.accept_word("SEARCH"):
         return None, None
@@ -223,7 +223,7 @@ def _check_alone(parser: Parser, match: Match, variable: str, entity: str, at: i
 def _brackets(
     parser: Parser, variable: str, entity: str, is_among: bool
 ) -> tuple[str, tuple[Expression, ...]]:
-    """Read the brackets of a SEARCH, and return the name and the arguments of its procedure."""
+    """Parse the parenthesized part of a SEARCH. Return the procedure to call and its arguments."""
     parser.expect("(")
     sources = [_source(parser)]
     while parser.accept(","):
@@ -275,7 +275,10 @@ def _source(parser: Parser) -> _SearchedIndex:
 def _candidates(
     parser: Parser, match: Match, variable: str, score: str | None, at: int
 ) -> Expression:
-    """A subquery for the ids that pass all conditions, except those on the score."""
+    """Build a subquery that collects the candidate ids for SEARCH ... AMONG MATCHES.
+
+    It applies all conditions of the MATCH except those on the score.
+    """
     for node in descendants(match):
         # The conditions are copied into the subquery, so each level of nested searches would double
         # the size of the statement.
@@ -333,7 +336,7 @@ def _key(variable: str, expression: Expression) -> str | None:
 
 
 def _optional(call: CallProcedure, match: Match, *, distinct: bool) -> CallSubquery:
-    """OPTIONAL MATCH with SEARCH: a subquery that gives a row of nulls if it finds nothing."""
+    """Rewrite OPTIONAL MATCH ... SEARCH to a subquery that returns nulls if it finds nothing."""
     items = tuple(
         ProjectionItem(Variable(name), name, True, position=match.position)
         for _, name in call.yields or ()

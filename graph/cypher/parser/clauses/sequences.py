@@ -10,7 +10,7 @@
         WITH *, CASE WHEN p THEN 0 WHEN q THEN 1 ELSE 2 END AS branch
         CALL (*) { WITH * WHERE branch = 0 a UNION ALL WITH * WHERE branch = 1 b ... } RETURN ...
 
-Each part of a UNION behind NEXT gets the whole table; a branch of WHEN runs for one row at a time.
+Each part of a UNION after NEXT gets all input rows; a branch of WHEN runs for one row at a time.
 The predicates of WHEN are evaluated before any branch runs, so no branch sees what another one did.
 """
 
@@ -138,7 +138,7 @@ def part_of(query: Query, given: Sequence[str], position: int) -> SingleQuery:
 
 
 def _called(query: Query, position: int) -> tuple[Clause, ...]:
-    """``CALL (*) { query } RETURN ...`` with the query's columns, if it has any.
+    """Wrap a query in ``CALL (*) { query }``, followed by a RETURN of its columns, if any.
 
     Inside, the columns are renamed, since their names may clash with outer variables.
     """
@@ -153,7 +153,7 @@ def _called(query: Query, position: int) -> tuple[Clause, ...]:
 
 
 def _own(part: SingleQuery) -> SingleQuery:
-    """Prefix a query part's column names with a blank, so that no variable clashes."""
+    """Prefix a UNION part's column names with a space, so they cannot clash with variables."""
     *clauses, last = part.clauses
     if not isinstance(last, Return):
         return part  # the analysis refuses a UNION of which one part returns and another does not

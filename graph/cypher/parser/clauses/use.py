@@ -20,9 +20,10 @@ _DEFAULT_NAMES: Final = ("neo4j", "memgraph")
 
 
 def read_use(parser: Parser) -> None:
-    """Read ``USE name`` if that is next, and not Memgraph's command USE DATABASE.
+    """Parse a ``USE name`` clause if one is next. Memgraph's USE DATABASE is not this clause.
 
-    :raises CypherSyntaxError: the clause is not collected, and names another database.
+    Raises ``CypherSyntaxError`` if the clause names a database other than the default one, and is
+    not being collected in ``parser.uses``.
     """
     begin, at = parser.at, parser.at + 1
     if parser.kinds[begin] != "USE" or _is_command(parser, at):

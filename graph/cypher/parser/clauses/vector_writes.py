@@ -42,7 +42,10 @@ ROUNDED = "@vector32"
 
 
 def read_vector_write(parser: Parser, call: CallProcedure, begin: int) -> tuple[Clause, ...]:
-    """Rewrite a call to SET, or return it unchanged. ``begin`` is the token of its name."""
+    """Rewrite a call that stores an embedding to SET. Any other call is returned unchanged.
+
+    ``begin`` is the index of the token with the procedure's name.
+    """
     names = VECTOR_WRITES.get(call.name)
     if names is None:
         return (call,)

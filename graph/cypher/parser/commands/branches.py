@@ -1,4 +1,4 @@
-"""Commands about branches, and about the past of a database.
+"""The grammar of commands about branches and about a database's history.
 
 ::
 
@@ -15,7 +15,7 @@
     ERASE PAST OF database
     ERASE DELETED DATA [FROM database]
 
-A position is a moment or a bookmark, as a string or a parameter.
+A position is a timestamp or a bookmark, as a string or a parameter.
 """
 
 from __future__ import annotations
@@ -48,9 +48,9 @@ def _parent(reader: CommandReader, keyword: str = "FROM") -> Text | None:
 
 
 def _name(reader: CommandReader, condition: str) -> tuple[Text, Text | None, bool]:
-    """Read the names of a branch and its parent, and whether the words ``condition`` are present.
+    """Parse a branch name. Return it, its parent, and whether ``condition`` was present.
 
-    ``condition``, such as IF EXISTS, may stand before or after the parent.
+    ``condition`` is a phrase such as IF EXISTS, and may come before or after the parent.
     """
     name, has_condition = reader.dashed_name(), reader.accept(condition)
     return name, _parent(reader), has_condition or reader.accept(condition)

@@ -84,7 +84,7 @@ def _create(reader: CommandReader) -> Action:
 
 
 def _if_taken(reader: CommandReader) -> tuple[bool, bool]:
-    """Read IF NOT EXISTS. Return whether the command has OR REPLACE, and IF NOT EXISTS."""
+    """Parse an optional IF NOT EXISTS. Return (has OR REPLACE, has IF NOT EXISTS)."""
     replaces, if_not_exists = "REPLACE" in reader.keywords, reader.accept("IF NOT EXISTS")
     if replaces and if_not_exists:
         reader.error("OR REPLACE and IF NOT EXISTS are mutually exclusive")

@@ -23,7 +23,10 @@ def _accepted(keywords: str, *columns: str, rows: tuple[tuple[str, ...], ...] = 
 
 
 def _refused(advice: str, *keywords: str, code: str = _ARGUMENT_ERROR) -> list[Form]:
-    """Make forms that are refused with ``advice``. They are secret, as they may hold passwords."""
+    """Define commands that always fail with ``advice``.
+
+    They are marked as secret, because their text may hold a password.
+    """
 
     def refuse(reader: CommandReader) -> NoReturn:
         raise UnquotedError(f"{advice} Nothing was changed.", code=code)
@@ -38,7 +41,7 @@ def _spelled(ours: str, *keywords: str) -> list[Form]:
 
 
 def _analyze(reader: CommandReader) -> Action:
-    """Read ANALYZE GRAPH, which has no effect because the planner's counts are current."""
+    """Parse ANALYZE GRAPH, which has no effect because the planner's counts are current."""
     while not reader.at_end():
         reader.parser.at += 1
     return NoEffect(("label", "property", "num estimation nodes", "num groups", "avg group size"))

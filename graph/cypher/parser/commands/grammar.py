@@ -1,4 +1,4 @@
-"""All forms of commands, and how the parser chooses one: the longest run of keywords wins.
+"""The table of all commands. The parser chooses the longest matching sequence of keywords.
 
 ``opening`` reads only the first words of a text, so a gateway can tell a command from a query
 without parsing the query.
@@ -70,7 +70,7 @@ def _keywords(words: Sequence[str]) -> Keywords:
 
 
 def read_command(parser: Parser, mode: Mode) -> Command | None:
-    """Read a command if one is next."""
+    """Parse a command if one is next."""
     begin, tokens = parser.at, parser.tokens
     while parser.accept(";"):
         read_use(parser)
@@ -117,7 +117,7 @@ class Opening(NamedTuple):
 
     @property
     def command(self) -> str:
-        """The name of the command that begins like this; empty if none does."""
+        """The name of the command that these words begin; empty if they begin none."""
         return " ".join(_keywords(self.words))
 
     @property
@@ -128,7 +128,7 @@ class Opening(NamedTuple):
 
     @property
     def procedure(self) -> str:
-        """The name behind a leading CALL, in lower case; empty if there is none."""
+        """The lower-case procedure name after a leading CALL; empty if there is none."""
         if self.words[:1] != ("CALL",):
             return ""
         parts = self.words[1:]
@@ -183,11 +183,11 @@ def _tokens(text: str) -> Iterator[str]:
 
 
 def without_secrets(error: CypherSyntaxError, text: str) -> CypherSyntaxError:
-    """The error, or one that quotes nothing if the text may hold a password."""
+    """If the text may hold a password, replace a syntax error with one that does not quote it."""
     start = opening(text)
     if isinstance(error, UnquotedError) or not start.secret:
         return error
-    if start.words[0] == "SHOW":  # the mistake is behind YIELD or WHERE
+    if start.words[0] == "SHOW":  # the error is in the YIELD or WHERE part
         return error
     return UnquotedError(
         f"This {start.command} has a quote or a comment that is not closed, an unknown character, "

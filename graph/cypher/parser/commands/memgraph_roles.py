@@ -58,7 +58,7 @@ def _refuse(what: str, remedy: str) -> NoReturn:
 
 
 def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
-    """Read what follows GRANT, DENY or REVOKE, if that is one of Memgraph's forms."""
+    """Parse the rest of a GRANT, DENY or REVOKE in Memgraph's syntax; None for other syntax."""
     begin = reader.parser.at
     if reader.accept("IMPERSONATE_USER"):
         _refuse("IMPERSONATE_USER", f"Write {verb} IMPERSONATE (user, ...) ON DBMS")
@@ -90,7 +90,7 @@ def read_memgraph_privileges(reader: CommandReader, verb: str) -> Action | None:
 
 
 def _words(reader: CommandReader) -> tuple[str, ...]:
-    """Read a list of Memgraph's privileges or permissions."""
+    """Parse a list of Memgraph's privileges or permissions."""
     if reader.accept("ALL PRIVILEGES"):
         return _CLAUSES
     if reader.accept("*"):
@@ -144,7 +144,7 @@ def _to(reader: CommandReader, change: ChangePrivileges) -> Action:
 
 
 def _kind(reader: CommandReader) -> str:
-    """Read USER or ROLE if it stands before a name, and return it."""
+    """Parse USER or ROLE if it stands before a name, and return it."""
     kind = reader.expect("USER", "ROLE") if reader.next_is("USER", "ROLE") else ""
     # No name follows, so the word USER or ROLE was itself the name.
     if kind and (reader.at_selection() or reader.next_is("TO", "ON", ",")):
@@ -173,7 +173,7 @@ def _set_roles(reader: CommandReader) -> Action:
 
 def _show_roles(reader: CommandReader) -> Action:
     user = _name(reader)
-    if reader.accept("ON"):  # roles hold in all databases
+    if reader.accept("ON"):  # ignore the database: roles apply to all databases
         reader.accept("DATABASE")
         reader.dashed_name()
     return ShowMembers(user, of_role=False)

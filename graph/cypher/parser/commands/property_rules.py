@@ -25,7 +25,7 @@ from rayft.graph.values.semantics import MIRRORED_OPERATORS
 __all__ = ["read_property_rule"]
 
 _ACTIONS: Final = (PrivilegeAction.MATCH, PrivilegeAction.READ, PrivilegeAction.TRAVERSE)
-# The operator that means the same when the operands change sides.
+# Maps each operator to its equivalent with swapped operands, such as ``<`` to ``>``.
 _MIRRORED: Final = {**MIRRORED_OPERATORS, "IN": "HAS"}
 _CONSTRUCTORS: Final = (
     "date",
@@ -40,7 +40,7 @@ _CONSTRUCTORS: Final = (
 
 
 def read_property_rule(reader: CommandReader, change: ChangePrivileges) -> ChangePrivileges:
-    """Read the pattern, and add its element, its names and its condition to a change."""
+    """Parse the pattern after FOR. Add its element, labels or types, and test to ``change``."""
     parser = reader.parser
     if change.action not in _ACTIONS:
         reader.error("Only MATCH, READ and TRAVERSE can be granted or denied FOR a pattern")
@@ -115,7 +115,7 @@ def _operand(reader: CommandReader, value: s.Expression) -> str:
 
 
 def _constant(reader: CommandReader, value: s.Expression) -> str:
-    """Write a constant expression as Cypher, which the gateway evaluates once."""
+    """Convert a constant expression back to Cypher text, which the gateway evaluates once."""
     match value:
         case s.Literal(constant):
             return literal(constant)
