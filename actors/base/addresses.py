@@ -1,6 +1,6 @@
-"""The text by which the membership records a member's address and data directory.
+"""Parses and formats a member's address and data directory id, as Raft's membership has them.
 
-The Raft core keeps an address for each member and never looks into it. For us it is
+The Raft core treats a member's address as an opaque string. Its format is:
 
     host:rpc_port#directory         10.0.0.4:7001#5c1e0a9d33c0ffee        [fd00::4]:7001#...
 
@@ -42,12 +42,12 @@ class ServerLocation:
 
 
 def parse_address(text: str, port_name: str = "port") -> tuple[str, int]:
-    """Host and port of "10.0.0.4:7001", "[fd00::4]:7001" or "host:7001".
+    """Parse "10.0.0.4:7001", "[fd00::4]:7001" or "host:7001" into host and port.
 
     ``port_name`` is the name of the port in error messages.
 
     Raises:
-        ValueError: says what is wrong and what would be right.
+        ValueError: the text is invalid; the message shows the expected form.
     """
     match = _ADDRESS.fullmatch(text)
     if match is None:

@@ -1,4 +1,4 @@
-"""Bookmarks: a place in the log of one group, as clients see it (``rayft:v1:815``).
+"""Bookmarks: positions in a group's log, in the form that clients see (``rayft:v1:815``).
 
 The number in a bookmark is ``group * 10**14 + log_index``. So a bookmark of the first group is its
 bare index, and a program can keep any bookmark as an integer.
@@ -27,7 +27,7 @@ def bookmark_of(index: int, group: int = 0) -> str:
 
 
 def index_of(bookmark: str) -> int | None:
-    """The number in a bookmark, which includes its group; None if it has another form."""
+    """Parse a bookmark into its number, which encodes group and log index; None if malformed."""
     match = _FORM.match(bookmark)
     return None if match is None else int(match[1])
 

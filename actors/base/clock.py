@@ -1,4 +1,4 @@
-"""The clock of a server: seconds that only grow, and that also pass while the host sleeps.
+"""A server's monotonic clock, in seconds, which keeps running while the host is suspended.
 
 ``time.monotonic`` stands still while a machine is suspended. A leader that woke up would take its
 read lease (``raft/lease.py``) for valid, though the others have long elected another leader.

@@ -1,1 +1,1 @@
-"""Graph algorithms over a root. See DESIGN.md."""
+"""Graph algorithms that run on a snapshot of the stored graph. See DESIGN.md."""

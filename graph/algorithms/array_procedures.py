@@ -2,8 +2,8 @@
 
 One call gives the structure and the features, so both come from the same snapshot. Each row is a
 page of a named array: its NumPy type, its shape, and its bytes or a list of its objects. A feature
-is two arrays: ``has node KEY`` says which nodes have the property, and ``node KEY`` has their
-values.
+(a property used as a model's input) consists of two arrays: ``has node KEY`` says which nodes have
+the property, and ``node KEY`` has their values.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ A result has arrays as columns. If ``"summary"`` is wanted, some results also ha
 dictionary of plain values about the whole run, such as the number of iterations.
 
 Servers of earlier releases pickle jobs for the workers of this one. So ``Job`` and ``Graph`` get no
-new fields, and an algorithm reads an option that it did not always have with ``options.get``.
+new fields, and an algorithm must read any option that was added later with ``options.get``.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ __all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "result_bytes", "run_char
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """One run of an algorithm: plain data, so that another process can do it."""
+    """The inputs of one algorithm run. They are plain data, so a worker process can run it."""
 
     algorithm: str
     graph: Graph
@@ -73,7 +73,7 @@ class Algorithm:
 
     Each entry of ``outputs`` is (output name, type, column in the result of ``run``).
 
-    ``passes``: about how often a run looks at every relationship. ``nodes`` names the options
+    ``passes`` estimates the cost of a run, in passes over the graph. ``nodes`` names the options
     that hold nodes, and ``properties`` the option that names properties of nodes. ``memory``
     estimates the bytes that a run needs.
     """
@@ -103,7 +103,7 @@ def run_here(job: Job, budget: Budget) -> Columns:
     """Run a job in this process.
 
     Raises:
-        GraphError: see the algorithm; LimitError when time or memory is used up.
+        GraphError: the algorithm's own errors, or ``LimitError`` at the time or memory limit.
     """
     algorithm, options = ALGORITHMS[job.algorithm], dict(job.options)
     # Servers of the previous release send property values as lists, which are converted here.
@@ -182,14 +182,14 @@ _ONE_SEARCH = 10.0
 
 
 def _searches(job: Job) -> float:
-    """The work of betweenness in passes over the graph: two for each search without weights."""
+    """Betweenness's cost in passes over the graph. Each unweighted search counts as two."""
     sample = job.options["sample"]
     each = 2.0 if job.graph.weights is None else 3 * _ONE_SEARCH
     return each * (job.graph.count if sample is None else min(sample, job.graph.count))
 
 
 def _from_sources(job: Job) -> float:
-    """The work of Dijkstra's algorithm in passes over the graph, by its number of sources."""
+    """The cost of Dijkstra's algorithm in passes over the graph: one search per source."""
     sources = job.options["sources"]
     return _ONE_SEARCH * (job.graph.count if sources is None else len(sources))
 

@@ -4,10 +4,10 @@ Both let nodes move to the community where their neighbours are. The weight from
 community is the product of the adjacency matrix and the membership matrix, so a step is done for
 many nodes at once. Nodes that move at the same time do not see each other's move and could change
 places for ever. Two rules prevent it (Lu, Halappanavar and Kalyanaraman, *Parallel heuristics for
-scalable community detection*, 2015): nodes take turns in groups, and of two nodes that are alone
+scalable community detection*, 2015): nodes take turns in groups, and of two singleton communities
 only the one with the larger label joins the other.
 
-Chance plays no part: the same graph gives the same communities on every server.
+Both algorithms are deterministic: the same graph gives the same communities on every server.
 
 The option ``seeds`` has an initial community for each node, or a negative number for none. The
 result then uses these ids, and numbers new communities from the greatest seed on.
@@ -80,7 +80,7 @@ def _ties(matrix: Any, labels: Labels) -> _Ties:
 
 
 def _best(ties: _Ties, scores: FloatArray) -> tuple[FloatArray, Labels]:
-    """For each node its best score, and the smallest label that has it."""
+    """Return each node's best score, and the community that gives it (the smallest on ties)."""
     best = np.maximum.reduceat(scores, ties.starts)
     worst = np.iinfo(np.int32).max
     candidates = np.where(scores >= best[ties.rows] - 1e-12, ties.labels, worst)
@@ -174,10 +174,11 @@ def _with_new_ids(ids: IntArray, seeds: IntArray) -> IntArray:
 def label_propagation(
     graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
 ) -> Columns:
-    """Each node takes the label that weighs most among its neighbours (Raghavan et al. 2007).
+    """Find communities by label propagation (Raghavan et al. 2007).
 
-    A node keeps its label while no other weighs more. With the ``direction`` OUT, its neighbours
-    are the nodes that it points to. ``node_weights`` multiply the votes of the nodes.
+    Each node adopts the label with the greatest total weight among its neighbours, and keeps its
+    own on a tie. With the ``direction`` OUT, its neighbours are the nodes that it points to.
+    ``node_weights`` multiply the votes of the nodes.
 
     Raises:
         CypherArgumentError: a weight is negative.
@@ -229,10 +230,10 @@ def _propagate(parts: list[tuple[Any, Any]], labels: Labels, budget: Budget) -> 
 
 
 def louvain(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Communities of high modularity (Blondel et al. 2008), each connected.
+    """Find connected communities of high modularity by Louvain's method (Blondel et al. 2008).
 
     Nodes move while that raises the modularity; then each community becomes a node of a smaller
-    graph, and it begins anew. At each level a community that came apart is split first, as in the
+    graph, and the process repeats. At each level a disconnected community is split first, as in the
     Leiden method, which never lowers the modularity.
     """
     matrix = undirected(graph, budget)
@@ -345,7 +346,7 @@ def _move(
 
 
 def modularity(matrix: Any, labels: Labels, resolution: float = 1.0) -> float:
-    """The modularity of a partition: the weight inside communities beyond the expected."""
+    """Compute a partition's modularity: the actual minus the expected intra-community weight."""
     if not matrix.nnz:
         return 0.0
     degrees = matrix.sum(axis=1)

@@ -60,7 +60,7 @@ def weak(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
 def _roots(parents: PositionArray, nodes: PositionArray) -> PositionArray:
     """Find the union-find roots of some nodes, with path compression.
 
-    All nodes jump at once, so a chain among them halves with each step.
+    This is vectorized pointer jumping: each step halves the length of a chain of these nodes.
     """
     moving, above = nodes, parents.take(nodes)
     while len(moving):
@@ -85,7 +85,7 @@ def strong(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
 
 
 def numbered(labels: npt.NDArray[Any]) -> npt.NDArray[np.int64]:
-    """The same partition with labels 0, 1, ... in the order of their first member."""
+    """Renumber a partition's labels as 0, 1, ... in the order of their first occurrence."""
     count = len(labels)
     if not count:
         return np.empty(0, dtype=np.int64)
@@ -100,10 +100,10 @@ def numbered(labels: npt.NDArray[Any]) -> npt.NDArray[np.int64]:
 def core_numbers(
     graph: Graph, options: Options, budget: Budget, wanted: Collection[str]
 ) -> Columns:
-    """The largest k for which a node is in a subgraph whose nodes all have k neighbours there.
+    """Compute each node's core number: the largest k for which it is in a k-core.
 
-    Nodes with too few neighbours are taken away, all at once, until none is left (Batagelj and
-    Zaversnik's peeling in waves).
+    A k-core is a subgraph in which every node has at least k neighbours. Nodes with too few
+    neighbours are removed in batches until none is left (Batagelj and Zaversnik's peeling).
     """
     matrix = graph.simple(BOTH)
     rows = Rows(matrix.indptr, matrix.indices, matrix.indices)
@@ -142,7 +142,7 @@ def topological_order(
 ) -> Columns:
     """Sort the nodes topologically (Kahn 1962). ``depth`` is the longest path to each node.
 
-    With ``skip_cycles``, the nodes on a cycle or behind one are left out.
+    With ``skip_cycles``, the nodes on a cycle or reachable from one are left out.
 
     Raises:
         CypherArgumentError: there is a cycle, so there is no such order.

@@ -35,7 +35,7 @@ _GOLDEN = np.uint64(0x9E3779B97F4A7C15)
 
 
 def working_bytes(graph: Graph, options: Options) -> int:
-    """The memory of the embeddings, of the vectors of two iterations, and of the graph's matrix."""
+    """Estimate FastRP's memory: the embeddings, two iterations' vectors, and the graph matrix."""
     return (12 * int(options["dimension"] or 0) + 48) * graph.count + 48 * len(graph.sources)
 
 
@@ -44,7 +44,7 @@ def fast_rp(graph: Graph, options: Options, budget: Budget, wanted: Collection[s
 
     Raises:
         CypherArgumentError: the options contradict each other, or the numbers are too large.
-        CypherTypeError: a feature is no number or list of numbers.
+        CypherTypeError: a feature is neither a number nor a list of numbers.
     """
     weights = list(options["iteration_weights"])
     if options["dimension"] is None:
@@ -93,7 +93,7 @@ def _blocks(vectors: Matrix, budget: Budget) -> Iterator[slice]:
 
 
 def _add_unit_vectors(sums: Matrix, vectors: Matrix, weight: float) -> None:
-    """Add each vector to its sum, scaled to the length ``weight``."""
+    """Scale each row of ``vectors`` to the length ``weight``, and add it to ``sums`` in place."""
     if weight:
         lengths = np.sqrt(np.einsum("ij,ij->i", vectors, vectors, dtype=np.float64))
         factors = np.divide(weight, lengths, out=np.zeros(len(lengths)), where=lengths > 0)

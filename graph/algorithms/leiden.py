@@ -35,18 +35,18 @@ _POSITIVE = 1e-12
 
 
 def effort(relationships: int) -> tuple[int, int, int]:
-    """The trials for a graph of this size, the iterations of each, and the limit on sweeps."""
+    """Return (trials, iterations per trial, sweep limit) for a graph of this size."""
     fitting = (found for size, found in _EFFORTS if relationships <= size)
     return next(fitting, _EFFORT_OF_LARGE_GRAPHS)
 
 
 def working_bytes(graph: Graph) -> int:
-    """The memory that the library and the levels need, besides the matrix of the graph."""
+    """Estimate Leiden's working memory, without the graph's matrix."""
     return 96 * len(graph.sources) + 256 * graph.count
 
 
 def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Find connected communities of high modularity, and with ``intermediate`` their levels.
+    """Find communities by the Leiden method. The option ``intermediate`` adds the finer levels.
 
     Raises:
         CypherArgumentError: a weight is negative.

@@ -1,7 +1,7 @@
 """Runs ``algo.shortestPaths``, ``algo.bfs`` and ``algo.dfs`` without projecting the whole graph.
 
-Cheapest paths are searched in the store. A traversal goes to neighbours in the order of their ids,
-which the store does not keep, so it gets a projection of the part that it reaches.
+Cheapest paths are searched in the store. BFS and DFS must visit neighbours in id order, which the
+store does not maintain, so they run on a projection of the reachable subgraph.
 """
 
 from __future__ import annotations
@@ -38,7 +38,10 @@ _COPY_BYTES = 256
 def local_search(
     name: str, runner: Runner, call: Call, options: Options, wanted: frozenset[str]
 ) -> Columns | None:
-    """The result of an algorithm, charged to the budget; None if it needs a whole projection."""
+    """Run the path or traversal algorithm ``name`` without projecting the whole graph.
+
+    The result is charged to the budget. Returns None if the call needs a full projection.
+    """
     if name not in ("shortestPaths", "bfs", "dfs") or options["subgraph"] is not None:
         return None
     sources = _nodes(call.root, options, "sources")
@@ -130,7 +133,7 @@ def _are_selected(root: GraphReads, labels: tuple[str, ...] | None, ids: IntArra
 
 
 def _search(call: Call, options: Options) -> CheapestPaths:
-    """The search that the options describe. Consecutive rows with the same options share it."""
+    """Build the cheapest-path search for ``options``, or reuse that of the previous input row."""
     root, labels, weight = call.root, options["labels"], options.get("weight")
     way, cost = Way(options["direction"].lower(), options["types"]), options.get("cost")
     kept: tuple[object, CheapestPaths] | None = call.memo.get("search")

@@ -36,7 +36,7 @@ _BLOCK_CELLS = 1 << 18
 class Metric(Protocol):
     """The similarity of nodes by one property. Nodes are given by their positions."""
 
-    width: int  # about how many numbers are read for a node
+    width: int  # the approximate number of values read per node, for sizing blocks
 
     def compare(self, left: Array, right: Array) -> Array:
         """Compare ``left[g, i]`` with ``right[g, j]`` for all g, i and j, to about six digits."""
@@ -49,7 +49,7 @@ class Metric(Protocol):
 
 
 def metric_of(name: str, metric: str, values: Any, budget: Budget) -> Metric:
-    """The metric for the property ``name``, which has ``values``.
+    """Create the ``Metric`` named ``metric`` over the ``values`` of the property ``name``.
 
     Raises:
         CypherArgumentError, CypherTypeError: the metric does not fit the values.
@@ -177,9 +177,10 @@ class _DistanceMetric:
 def _projection_tree(
     points: Array, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget
 ) -> Array:
-    """Halve the nodes ``depth`` times, each part along the line through two of its points.
+    """Order ``nodes`` by the leaves of a random projection tree (Dasgupta and Freund 2008).
 
-    This is a random projection tree (Dasgupta and Freund 2008) whose leaves are equally large.
+    The nodes are halved ``depth`` times. Each part is projected onto the line through two of its
+    points, chosen at random, and split at the median. All leaves are thus equally large.
     """
     step = max(1, _BLOCK_CELLS // points.shape[1])
     for level in range(depth):

@@ -1,13 +1,13 @@
 """The k nearest neighbours of every node, by the mean similarity of some properties.
 
-Few nodes are compared pair by pair, which is exact. Many are searched by NN-descent (Dong, Charikar
-and Li 2011), whose time grows little faster than the number of nodes:
+In a small graph all pairs are compared, which is exact. A large one is searched by NN-descent
+(Dong, Charikar and Li 2011), whose time grows little faster than the number of nodes:
 
 1. Each metric orders the nodes a few times at random, so that similar ones tend to be close. The
    nodes of each stretch of that order are compared with each other.
 2. In each iteration, the neighbours of a node and the nodes whose neighbour it is are compared with
-   each other, because a neighbour's neighbour is likely to be a neighbour. Two nodes that were
-   both there in the iteration before are not compared again.
+   each other, because a neighbour's neighbour is likely to be a neighbour. Two nodes that were both
+   candidates in the previous iteration are not compared again.
 
 The search may miss a neighbour, but the similarities that it returns are exact.
 """
@@ -66,13 +66,13 @@ def _width(options: Options) -> int:
 
 
 def steps(graph: Graph, options: Options) -> float:
-    """The work of a search, in the unit of ``Job.work``."""
+    """Estimate the cost of a kNN search, in the unit of ``Job.work``."""
     compared = min(graph.count, _EXACT_NODES * _kept(graph.count, options))
     return graph.count * (compared * (2 + _width(options) / 16) + 20 * _width(options))
 
 
 def working_bytes(graph: Graph, options: Options) -> int:
-    """The memory of a search, with its result and the properties as matrices."""
+    """Estimate the memory of a kNN search, including its result and the property matrices."""
     return _search_bytes(graph.count, options) + 16 * graph.count * _width(options)
 
 
@@ -83,9 +83,10 @@ def _search_bytes(count: int, options: Options) -> int:
 
 
 def knn(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """For each node, the ``top`` most similar others that reach ``cutoff``, the best first.
+    """Find each node's ``top`` most similar nodes with a similarity of at least ``cutoff``.
 
-    ``properties`` has a name, a metric and the values of each property (``metrics.py``).
+    The best match comes first. ``properties`` has a tuple (name, metric, values) for each property
+    (``metrics.py``).
 
     Raises:
         CypherArgumentError, CypherTypeError: there is no property, or one cannot be compared.
@@ -163,7 +164,7 @@ class _NeighbourLists:
         pairs = pairs.take(order)
         first = np.flatnonzero(np.diff(pairs, prepend=-1))
         pairs, scores = pairs.take(first), np.abs(scores.take(order.take(first)))
-        # The bits of floats that are not negative sort as the floats do.
+        # Non-negative floats sort in the same order as their bit patterns.
         entries = -scores.view(np.int32).astype(np.int64) << 32 | (pairs & _LOW) << 1 | 1
         nodes = pairs >> 32
         while len(nodes):

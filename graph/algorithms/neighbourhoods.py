@@ -4,8 +4,8 @@ Triangles are found by looking up, for each pair of neighbours of a node, whethe
 adjacent.
 
 Common neighbours of all pairs are a product of sparse matrices. The product can be far larger than
-the graph (a hub makes a pair of every two of its neighbours), so it is made and used up by blocks
-of rows with a bounded number of multiplications.
+the graph (a hub makes a pair of every two of its neighbours), so it is computed and consumed in
+blocks of rows with a bounded number of multiplications.
 """
 
 from __future__ import annotations
@@ -56,9 +56,9 @@ def _blocks(left: Any, right: Any, budget: Budget) -> Iterator[slice]:
 def triangles(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Compute each node's triangle count and local clustering coefficient.
 
-    Directions, parallel relationships and self-loops do not count. Each relationship is taken from
-    the end with fewer neighbours to the other, so a triangle u -> v -> w, u -> w is found once, at
-    u, and a hub has few outgoing ones (Schank and Wagner 2005).
+    Directions, parallel relationships and self-loops do not count. Each relationship is directed
+    from its lower-degree end to its higher-degree end, so a triangle u -> v -> w, u -> w is found
+    once, at u, and a hub has few outgoing ones (Schank and Wagner 2005).
 
     A node with more neighbours than ``degree_max`` gets -1, and its triangles count for no node.
     """
@@ -217,7 +217,7 @@ def _similar_pairs(
 
 
 def _smaller_weights(left: Any, right: Any) -> Any:
-    """The product of two matrices, with the minimum in the place of multiplication."""
+    """Compute a matrix product that sums ``min(a, b)`` instead of ``a * b``."""
     from scipy import sparse
 
     starts = right.indptr[left.indices].astype(np.int64)

@@ -30,7 +30,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Neighbours"]
 
-# Relationships that are expanded at a time, unless one node has more.
+# The number of relationships to expand in one batch. A single node's list is never split.
 _PIECE_ROWS: Final = 262_144
 # The fixed cost of one expansion, expressed as a number of relationships.
 _CALL_ROWS: Final = 2_000
@@ -60,7 +60,10 @@ _accounts: WeakKeyDictionary[Topology, dict[Hashable, _Account]] = WeakKeyDictio
 
 @dataclass(frozen=True)
 class Neighbours:
-    """The relationships that one call may follow. None stands for all labels or types."""
+    """The filtered adjacency lists that a sample or random walk may follow.
+
+    None for ``labels`` or ``types`` selects all of them.
+    """
 
     root: GraphReads
     budget: Budget

@@ -47,7 +47,7 @@ Array = npt.NDArray[Any]
 _MISSING_INTEGER = np.iinfo(np.int64).min
 # The batch size for converting numbers from or to Python objects. A conversion holds the GIL.
 _CELLS_AT_ONCE = 65_536
-# Nodes whose property is read at one time; each may have a long list.
+# The batch size in nodes for reading a property. It is small because values may be long lists.
 _PAGE_ROWS = 1_024
 _ARRAY_BYTES = 120  # the overhead of one NumPy array, without its data
 _NUMBERS = frozenset((int, float))
@@ -73,7 +73,7 @@ def _unfit(name: str, value: Any) -> GraphError:
 
 
 class ValuesBuilder:
-    """Collects the values of one property from Cypher's values.
+    """Converts the Cypher values of one node property to numeric arrays, batch by batch.
 
     ``unfit(name, value)`` builds the error for an invalid value, such as a number where other nodes
     have lists. With ``floats``, vectors of any type become lists of floats.
@@ -94,13 +94,13 @@ class ValuesBuilder:
     def read(
         self, root: GraphReads, ids: Array, positions: Array, key: str, default: Any = None
     ) -> None:
-        """Set the values at ``positions`` to those that the nodes ``ids`` have for ``key``."""
+        """Read the property ``key`` of the nodes ``ids``, and store the values at ``positions``."""
         for start in range(0, len(ids), _PAGE_ROWS):
             page = slice(start, start + _PAGE_ROWS)
             self.put(positions[page], root.node_property(ids[page], key), default)
 
     def put(self, positions: Array, values: Vector, default: Any = None) -> None:
-        """Set the values of some nodes. Raises ``GraphError`` for a type that does not fit."""
+        """Store ``values`` at ``positions``. Raises ``GraphError`` for an unsupported type."""
         self._budget.check()
         missing = values.null_mask()
         if default is not None and missing.any():
@@ -178,7 +178,7 @@ def _as_values(lengths: Array, items: Array) -> Values:
 
 
 def read_values(root: GraphReads, ids: Array, key: str, budget: Budget) -> Values:
-    """The values of a property on some nodes. Raises ``CypherTypeError`` if they do not fit."""
+    """Read a property of the nodes ``ids``. Raises ``CypherTypeError`` for unsupported values."""
     builder = ValuesBuilder(key, budget, floats=True)
     builder.read(root, ids, np.arange(len(ids)), key)
     return builder.build(np.ones(len(ids), np.bool_))
@@ -213,7 +213,7 @@ def width(values: Values) -> int:
 
 
 def as_matrix(name: str, values: Values, budget: Budget, *, gaps: bool = False) -> Array:
-    """A row of floats for each node. With ``gaps``, a missing single number becomes NaN.
+    """Convert values to a float matrix with one row per node. ``gaps`` allows NaN for missing.
 
     Raises:
         CypherTypeError: the lists differ in length.
@@ -239,7 +239,7 @@ def as_matrix(name: str, values: Values, budget: Budget, *, gaps: bool = False) 
 
 
 def as_sets(name: str, values: Values, budget: Budget) -> Any:
-    """A sparse matrix with a row for each node, and a 1 in a column for each of its integers.
+    """Convert integer lists to a sparse 0/1 matrix: a row per node, a column per distinct item.
 
     Raises:
         CypherArgumentError: a node lacks the property.
@@ -272,7 +272,7 @@ def _whole(name: str, lists: Lists) -> Lists:
 
 
 def as_column(values: Values, present: Array, budget: Budget) -> Array:
-    """A column with the values where ``present`` is true, and missing values elsewhere."""
+    """Expand ``values`` to one entry per node, with missing values where ``present`` is false."""
     if isinstance(values, Lists):
         (lengths, items), start = values, 0
         budget.charge(_ARRAY_BYTES * len(lengths))
@@ -292,7 +292,7 @@ def as_column(values: Values, present: Array, budget: Budget) -> Array:
 
 
 def of_column(column: Array) -> Values:
-    """The values of a column in which none is missing."""
+    """Convert a column without missing entries back to ``Values``."""
     if column.dtype != object:
         return column
     return _as_values(np.fromiter(map(len, column), np.int32, len(column)), _joined(column))

@@ -1,4 +1,4 @@
-"""Options of algorithms: a map from the client, checked against a table.
+"""Parses and validates the map of options that a client passes to an algorithm.
 
 Each option has one name in Rayft, and its name in Neo4j's Graph Data Science is accepted too. An
 invalid option is refused before anything is computed, with a message that says what is valid. The
@@ -37,7 +37,7 @@ _SHOWN = {
 class Option:
     """One option. ``key`` is its internal name; ``aliases`` are other names for clients.
 
-    ``choices`` maps what a client may write, in capitals, to what it means.
+    ``choices`` maps each accepted spelling, in upper case, to its internal value.
     """
 
     name: str
@@ -111,14 +111,14 @@ def _strings(value: Any) -> tuple[str, ...] | None:
 
 
 def _nodes(value: Any) -> tuple[int, ...] | None:
-    """Read an option of nodes or their ids as a tuple of ids; None if it is neither."""
+    """Convert one or more nodes or node ids to a tuple of ids; None for any other value."""
     values = value if type(value) in (list, tuple) else [value]
     ids = [v.id if type(v) is NodeRef else v for v in values]
     return tuple(ids) if all(type(i) is int for i in ids) else None
 
 
 def _graph(value: Any) -> tuple[tuple[int, ...], tuple[int, ...]] | None:
-    """Read a subgraph option as the ids of its nodes and relationships; None if invalid."""
+    """Convert a subgraph option to its node ids and relationship ids; None if it is invalid."""
     if not isinstance(value, Mapping):
         return None
     nodes, edges = value.get("nodes"), value.get("edges")
@@ -145,7 +145,7 @@ _READERS: Mapping[str, Callable[[Any], Any]] = {
 def read_options(
     procedure: str, options: Sequence[Option], given: Mapping[str, Any] | None
 ) -> dict[str, Any]:
-    """All options by ``key``, defaults for those not given.
+    """Validate ``given``, fill in defaults, and return the values keyed by ``Option.key``.
 
     Raises:
         CypherTypeError, CypherArgumentError: an option is unknown, or its value is invalid.

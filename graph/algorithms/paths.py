@@ -38,7 +38,7 @@ __all__ = [
 
 
 class Paths(PathArrays):
-    """The paths in a job's result. A server of the last release unpickles them by this name."""
+    """The paths in a job's result. Servers of the previous release unpickle this class by name."""
 
 
 def breadth_first(
@@ -52,7 +52,7 @@ def breadth_first(
 def depth_first(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Traverse the graph depth first, and return the nodes in the order of their visit.
 
-    With ``depth``, only the nodes count that are at most that many steps from the source.
+    With ``depth``, the search is limited to nodes within that distance of the source.
     """
     network = _by_neighbour(graph, options, budget)
     if options.get("depth") is not None:
@@ -91,7 +91,7 @@ def not_negative(weights: FloatArray) -> FloatArray:
 def _weighted(graph: Graph, direction: str, budget: Budget) -> SubgraphNetwork:
     """Build the weighted network for a job.
 
-    It counts as isolated, because the runner gives a large job a process of its own.
+    It is marked ``is_isolated``, because the runner gives a large job a process of its own.
     """
     budget.expect(40 * len(graph.sources) + 8 * graph.count)
     offsets, targets, edges = graph.rows(direction)

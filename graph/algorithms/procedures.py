@@ -1,8 +1,8 @@
-"""Algorithms as procedures: ``CALL algo.pageRank({...})``, and the names that users of MAGE know.
+"""Exposes the algorithms as procedures: ``algo.*``, and aliases from Memgraph's MAGE library.
 
-A call reads its options, projects the graph, runs the job and gives the result as typed columns.
-Rows of one CALL share the projection, and rows with the same options the result, so that
-``MATCH (n) CALL pagerank.get() ...`` computes once.
+A call parses its options, projects the graph, runs the job and gives the result as typed columns.
+Consecutive input rows of one CALL reuse the projection and, if their options are equal, the result,
+so that ``MATCH (n) CALL pagerank.get() ...`` computes once.
 """
 
 from __future__ import annotations
@@ -278,7 +278,7 @@ def _output(result: Columns, column: str, kind: str, start: int, stop: int) -> V
 
 
 def _graph(algorithm: Algorithm, call: Call, options: dict[str, Any], relationships: bool) -> Graph:
-    """The projection that the options ask for; the last one is kept for further rows."""
+    """Project the graph that ``options`` select, and cache it for the CALL's next input row."""
     labels, types, part = [options.pop(name) for name in ("labels", "types", "subgraph")]
     weight = options.pop("weight", None)
     key = (labels, types, part, weight, relationships)
@@ -307,7 +307,7 @@ def _length(columns: Columns) -> int:
 
 
 def _column_vector(kind: str, column: Any, start: int, stop: int) -> Vector:
-    """The rows ``start`` to ``stop`` of a result's column; a row of a matrix becomes a list."""
+    """Convert a slice of a result column to a ``Vector``. Each row of a matrix becomes a list."""
     if isinstance(column, Paths):
         return Vector.objects(column.references(start, stop))
     if isinstance(column, tuple):  # a nullable column: values and validity mask

@@ -6,9 +6,10 @@ relationship. ``rows`` groups the relationships by one end: compressed sparse ro
 counting sort in linear time. Parallel relationships and self-loops are kept there; algorithms that
 are defined on simple graphs ask for ``simple``.
 
-Algorithms that only pass over the relationships also take a ``PagedGraph``, which holds none.
+Algorithms that only scan the relationships also accept a ``PagedGraph``, which streams them instead
+of holding them in memory.
 
-Nothing is kept from one statement to the next. Reading 1,768,515 relationships costs less than any
+Projections are not cached between statements. Reading 1,768,515 relationships costs less than any
 algorithm that follows, and a root lives only until the next write (figures in DESIGN.md). Rows of
 one CALL share a projection (``Call.memo``).
 """
@@ -106,9 +107,9 @@ class Graph:
             yield Graph(self.ids, self.sources[page], self.targets[page], None, weights)
 
     def rows(self, direction: str) -> Rows:
-        """Relationships by the node that they leave (OUT), enter (IN), or touch (BOTH).
+        """Group the relationships by source (OUT), by target (IN), or by both ends (BOTH).
 
-        With BOTH each is in two rows, a self-loop in one.
+        With BOTH, each relationship appears in two rows, but a self-loop only in one.
         """
         if direction == OUT:
             return _grouped(self.sources, self.targets, None, self.count)
@@ -129,7 +130,7 @@ class Graph:
         return sparse.csr_array((values, neighbours, starts), shape=(self.count, self.count))
 
     def simple(self, direction: str) -> Any:
-        """A matrix with one 1 for each pair of neighbours, without self-loops."""
+        """The 0/1 adjacency matrix, without self-loops and parallel relationships."""
         apart = self.sources != self.targets
         matrix = Graph(self.ids, self.sources[apart], self.targets[apart]).matrix(direction)
         matrix.sum_duplicates()
@@ -164,10 +165,11 @@ class PagedGraph(Graph):
 def _grouped(
     near: PositionArray, far: PositionArray, edges: PositionArray | None, count: int
 ) -> Rows:
-    """Order relationships by ``near``.
+    """Build CSR rows by sorting the relationships on their end ``near``.
 
-    Seen as a matrix with one row for each relationship and its 1 in the column ``near``, this is a
-    conversion to columns: SciPy does that by counting, which is far quicker than a sort.
+    The relationships are treated as a sparse matrix with one row each, whose only entry is in
+    column ``near``. SciPy converts that matrix to CSC by a counting sort, which is much faster than
+    a comparison sort.
     """
     from scipy import sparse
 
@@ -191,17 +193,17 @@ def project(
     part: tuple[tuple[int, ...], tuple[int, ...]] | None = None,
     is_paged: Callable[[int, int], bool] = lambda nodes, relationships: False,
 ) -> Graph:
-    """The nodes with one of ``labels`` and the relationships of ``types`` between them.
+    """Project the nodes with any of ``labels``, and the ``types`` of relationships among them.
 
-    ``None`` means all; ``part`` has the ids of the only nodes and relationships that count. A
+    ``None`` means all; ``part`` restricts the projection to the given node and relationship ids. A
     relationship without the property ``weight`` weighs 1. The memory is charged to ``budget``; the
-    caller releases ``size_bytes`` when it drops the graph. ``is_paged`` says by the numbers of
-    nodes and relationships whether it is to be a ``PagedGraph``.
+    caller releases ``size_bytes`` when it drops the graph. ``is_paged`` is called with the node and
+    relationship counts, and decides whether to return a ``PagedGraph``.
 
     Raises:
-        CypherTypeError: a weight is no number.
+        CypherTypeError: a weight is not numeric.
         CypherArgumentError: a weight is infinite or not a number (NaN).
-        LimitError: there is no budget for it, or the time is up.
+        LimitError: the memory or time limit is exceeded.
     """
     ids = node_ids(root, labels, budget)
     only: IntArray | None = None
@@ -257,7 +259,7 @@ def node_ids(root: GraphReads, labels: Sequence[str] | None, budget: Budget) -> 
 
 
 def positions_by_id(ids: IntArray, budget: Budget) -> Numbering:
-    """Number the nodes ``ids``, and charge the budget for that."""
+    """Build the lookup table from node id to position, and charge its memory to the budget."""
     budget.expect(4 * len(ids))
     positions = Numbering(ids)
     budget.charge(positions.size_bytes)
@@ -300,7 +302,7 @@ def relationship_pages(
 
 
 def float_values(values: Vector, default: float, error: Callable[[Any], Exception]) -> FloatArray:
-    """Numbers as floats, and nulls as ``default``. Raises ``error(value)`` for any other value."""
+    """Convert numbers to floats, and nulls to ``default``. Other values raise ``error(value)``."""
     if values.kind in (Kind.INT, Kind.FLOAT):
         found = values.data.astype(np.float64)
         if values.valid is not None:

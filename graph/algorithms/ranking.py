@@ -4,8 +4,8 @@ PageRank is power iteration, with a sparse matrix or with a pass over the pages 
 Closeness and betweenness need a search from every node; searches run side by side, so that one pass
 over the relationships serves many of them:
 
-* closeness: 64 searches at a time, a bit for each in one word for each node (Then et al., *The More
-  the Merrier*, VLDB 2015);
+* closeness: 64 searches at a time, with one 64-bit word per node and one bit per search (Then et
+  al., *The More the Merrier*, VLDB 2015);
 * betweenness: Brandes' accumulation (2001) over a block of columns, one for each search; a level of
   all of them is one product of the sparse matrix with that block.
 
@@ -46,14 +46,15 @@ _WORD_BITS = 64
 # The cost of following one relationship from a sparse frontier, relative to its cost in a pass over
 # all relationships.
 _THIN = 12
-# Cells (nodes x searches) of one block of betweenness: 16 MiB for each of its arrays.
+# The number of cells (nodes x searches) in one batch of betweenness searches. Each array of a batch
+# then takes 16 MiB.
 _BLOCK_CELLS = 1 << 21
 
 
 def pagerank(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Compute PageRank scores that sum to 1. Sinks spread their score over all nodes.
 
-    With ``sources`` the surfer starts again there and nowhere else (personalised PageRank).
+    With ``sources`` the random walk restarts only at those nodes (personalised PageRank).
     ``unscaled`` gives the scores of Neo4j's GDS instead.
     """
     count = graph.count
@@ -119,7 +120,7 @@ def _transitions(
     """
     budget.charge(48 * graph.count)
     out = np.zeros(graph.count)
-    # Pages are kept if they fit in half of the memory that is left. Each pass is then quicker.
+    # Cache the pages if they fit in half of the free memory, which speeds up every later pass.
     kept: list[Graph] = []
     size, room = 0, budget.spare_bytes() // 2
     for page in graph.pages():
@@ -154,7 +155,7 @@ def _ranked(graph: Graph, scores: FloatArray, iterations: int, converged: bool) 
 
 
 def degree(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Relationships of each node, or the sum of their weights; BOTH counts a self-loop twice."""
+    """Compute each node's degree, weighted if there are weights. BOTH counts a self-loop twice."""
     budget.charge(16 * graph.count)
     scores = np.zeros(graph.count)
     entering = np.zeros(graph.count) if options["direction"] == BOTH else scores
@@ -168,10 +169,11 @@ def degree(graph: Graph, options: Options, budget: Budget, wanted: Collection[st
 
 
 def closeness(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """(nodes that reach this one) / (sum of their distances to it), 0 where there are none.
+    """Compute closeness centrality.
 
-    ``wasserman_faust`` multiplies by the part of the graph that reaches it, so that nodes of small
-    components do not come out first.
+    A node's score is the number of nodes that reach it, divided by the sum of their distances to
+    it, or 0 if no node reaches it. ``wasserman_faust`` multiplies the score by the fraction of
+    nodes that reach it, so that nodes of small components do not rank first.
     """
     count, direction = graph.count, options["direction"]
     along = graph.rows(direction)
@@ -254,9 +256,10 @@ def _pushed(rows: Rows, starts: Any, lengths: Any, words: _Words) -> tuple[Any, 
 def betweenness(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
     """Compute betweenness centrality: each node's share of the shortest paths between others.
 
-    ``sample`` takes that many searches, evenly spread over the nodes, and scales the result up.
-    With a ``seed`` they begin at random nodes instead, those of high degree more often, and the
-    result is not scaled, as in GDS. In a graph with weights the shortest paths are the cheapest.
+    ``sample`` limits the number of searches. Their sources are evenly spread over the nodes, and
+    the result is scaled up. With a ``seed`` the searches begin at random nodes instead, those of
+    high degree more often, and the result is not scaled, as in GDS. In a graph with weights the
+    shortest paths are the cheapest.
 
     Raises:
         CypherArgumentError: a weight is not positive.
@@ -300,7 +303,7 @@ def _dependencies(matrix: Any, sources: npt.NDArray[Any], budget: Budget) -> Flo
 
 
 def _cheapest(graph: Graph, direction: str) -> Any:
-    """A matrix with the least weight between each two neighbours, without self-loops."""
+    """The adjacency matrix with the minimum weight of parallel edges, and without self-loops."""
     from scipy import sparse
 
     matrix = graph.matrix(direction).tocoo()
@@ -315,7 +318,7 @@ def _cheapest(graph: Graph, direction: str) -> Any:
 
 
 def _weighted_dependencies(matrix: Any, sources: npt.NDArray[Any], budget: Budget) -> FloatArray:
-    """As ``_dependencies``, for the cheapest paths.
+    """Sum Brandes' dependencies like ``_dependencies``, but over weighted shortest paths.
 
     The relationships on the cheapest paths from a source form an acyclic graph. The searches of a
     block lie side by side in one such graph, whose nodes are the cells ``search * count + node``.

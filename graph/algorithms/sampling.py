@@ -59,7 +59,10 @@ def sample_neighbourhoods(
 def _draw(
     starts: IntArray, degrees: IntArray, fan_out: int, rng: np.random.Generator, budget: Budget
 ) -> tuple[IntArray, IntArray]:
-    """Sample up to ``fan_out`` positions per list (Floyd). Return the counts and positions."""
+    """Sample up to ``fan_out`` positions from each adjacency list, by Floyd's algorithm.
+
+    Returns the number of samples per list, and the sampled positions.
+    """
     counts = degrees if fan_out == ALL else np.minimum(degrees, fan_out)
     budget.charge(_ROW_BYTES * int(counts.sum()))
     places = spans(starts, counts)
@@ -96,7 +99,10 @@ def random_walks(graph: Neighbours, nodes: IntArray, steps: int, seed: int) -> I
 def _step(
     lists: FlatAdjacency, keys: IntArray, draws: FloatArray
 ) -> tuple[IntArray, BoolArray | None]:
-    """Return the next nodes, and which walks continue (None if all of them do)."""
+    """Advance the walks by a step; return the next nodes, and a mask of the walks that go on.
+
+    The mask is None if all of them do.
+    """
     starts, degrees = lists.of(keys)
     starts += (draws * degrees).astype(np.int64)
     if np.count_nonzero(degrees) == len(keys):

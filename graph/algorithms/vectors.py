@@ -1,7 +1,8 @@
-"""Cosine similarity of nodes by a property that holds a vector, under the names of MAGE.
+"""MAGE's ``node_similarity.cosine`` procedures, which compare nodes by a vector property.
 
-All pairs are the product of a matrix with itself, made by blocks of rows and given block by block,
-so a result of any length needs little memory. ``neighbourhoods.py`` compares neighbours.
+The similarities of all pairs are the product of a matrix with its transpose. It is computed and
+streamed in blocks of rows, so a result of any length needs little memory. ``neighbourhoods.py``
+compares neighbours.
 """
 
 from __future__ import annotations

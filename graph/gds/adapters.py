@@ -38,7 +38,11 @@ Adapter = Callable[[Invocation], AlgorithmResult]
 
 @dataclass(frozen=True, slots=True)
 class GdsAlgorithm:
-    """The GDS form of an algorithm. ``streamed`` and ``statistics`` map columns to their kinds."""
+    """An algorithm as GDS exposes it.
+
+    ``streamed`` and ``statistics`` map the output columns of stream mode and stats mode to their
+    types.
+    """
 
     name: str
     entry: str
@@ -421,7 +425,7 @@ def _node_similarity(run: Invocation) -> AlgorithmResult:
 
 
 def similarity_properties(given: Any) -> dict[str, str]:
-    """Read kNN's option ``nodeProperties`` as the metric of each name. Raises ``GraphError``."""
+    """Parse kNN's ``nodeProperties`` into {property: metric}. Raises ``GraphError``."""
     found: dict[str, str] = {}
     for each in given if isinstance(given, list | tuple) else [given]:
         for name, metric in each.items() if isinstance(each, dict) else [(each, "DEFAULT")]:
@@ -576,7 +580,7 @@ def _all_pairs(run: Invocation) -> AlgorithmResult:
 def _traversal(run: Invocation) -> AlgorithmResult:
     graph, sources, depth = run.graph(), _source(run), run.configuration["maxDepth"]
     targets = graph.ids[run.positions("targetNodes", run.configuration["targetNodes"])]
-    if run.entry == "dfs":  # GDS goes to the last neighbour first
+    if run.entry == "dfs":  # GDS visits the last neighbour first, so reverse the numbering
         last = graph.count - 1
         graph = Graph(graph.ids[::-1], last - graph.sources, last - graph.targets)
         sources = last - sources

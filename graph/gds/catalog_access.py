@@ -1,4 +1,4 @@
-"""The catalog as one user sees and changes it.
+"""Reads and changes the catalog of projections on behalf of one user.
 
 Users see their own projections. Administrators also see those of the others, and may refer to one
 by name alone if they have none of that name themselves and exactly one other user does.
@@ -88,7 +88,7 @@ class UserCatalog:
         return found
 
     def open(self, name: Any, owner: str | None = None) -> PackedProjection:
-        """Look up a projection to read what is in it. Raises ``GraphError``."""
+        """Look up a projection, check read access, and open its data. Raises ``GraphError``."""
         projection = PackedProjection(self.get(name, owner), self._budget)
         if not self.may_read(projection):
             raise GraphError(

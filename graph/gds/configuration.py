@@ -1,4 +1,4 @@
-"""Configuration maps as GDS reads them: keys in any case, and null for the default.
+"""Parses configuration maps as GDS does: keys ignore case, and null selects the default.
 
 Options that do not affect the result, such as ``concurrency``, are accepted and ignored. An
 unsupported option that would change the result is refused, unless it has its default value.
@@ -38,7 +38,7 @@ def refusal(message: str) -> GraphError:
 
 
 def option(name: str, kind: str, default: Any = None, key: str = "", **limits: float) -> Option:
-    """An option of GDS. ``key`` is its name in ``graph/algorithms``, if it is passed on there."""
+    """Declare a GDS option. If ``key`` is set, the algorithm gets the value under that name."""
     return Option(name, key, kind, default, **limits)  # type: ignore[arg-type]
 
 

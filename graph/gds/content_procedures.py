@@ -223,7 +223,7 @@ def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
     }
 
 
-# ----------------------------------------------------------------------------- the table
+# --- declarations
 
 _NAME = {"graphName": "string"}
 _CONFIGURATION = {"configuration": "map"}

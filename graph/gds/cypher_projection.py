@@ -213,7 +213,7 @@ def _positions(ids: Array, wanted: Array) -> Array:
 
 
 def _node_ids(values: Vector, what: str) -> tuple[Array, Array, bool]:
-    """Read a column of nodes or integer ids.
+    """Extract node ids from a column of nodes or integers.
 
     Returns the ids, a mask of the non-null rows, and whether all values were nodes.
     """

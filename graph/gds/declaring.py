@@ -1,4 +1,4 @@
-"""Declares procedures whose rows are dictionaries, or chunks where there may be many."""
+"""Helpers for declaring GDS procedures, which yield single rows as dicts and many as chunks."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ def procedure(
 
 
 def readable_size(size_bytes: int) -> str:
-    """A size as GDS writes it, such as '736 Bytes' or '12 MiB'."""
+    """Format a size as GDS does, such as '736 Bytes' or '12 MiB'."""
     for unit in ("Bytes", "KiB", "MiB", "GiB"):
         if size_bytes < 10_000:
             return f"{size_bytes} {unit}"

@@ -1,4 +1,4 @@
-"""A projection while it is being made, whether from labels and types or from a query's rows."""
+"""Assembles a new projection. Native and Cypher projections share this code."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class ProjectionDraft:
         self.relationship_count = 0
 
     def add_label(self, label: str, positions: Array) -> None:
-        """Give some nodes a label. Each node must get at least one."""
+        """Add a label to the nodes at ``positions``. Every node needs at least one label."""
         self._budget.charge(len(self.ids))
         members = self._members[label] = np.zeros(len(self.ids), dtype=np.bool_)
         members[positions] = True
@@ -78,7 +78,7 @@ class ProjectionDraft:
 
 
 def unfit_property(name: str, value: Any) -> GraphError:
-    """The error for a value of a node property that a projection cannot have."""
+    """Build the error for a node property value whose type cannot be projected."""
     found = "a List of other values" if type(value) in (list, tuple) else type_name(value)
     if type(value) in (int, float):
         found = "a number beside other values"

@@ -1,4 +1,4 @@
-"""The mode ``estimate``: how much memory a projection or a run would take, without making it."""
+"""The ``estimate`` mode: predicts the memory of a projection or algorithm without running it."""
 
 from __future__ import annotations
 

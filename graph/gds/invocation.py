@@ -1,4 +1,4 @@
-"""One run of an algorithm of ``graph/algorithms`` on a selection of a projection."""
+"""Runs an algorithm of ``graph/algorithms`` on the selected labels and types of a projection."""
 
 from __future__ import annotations
 
@@ -57,7 +57,8 @@ class Invocation:
     def graph(self, *, both_ways: bool = False, positive: bool = False) -> Graph:
         """Return the selected subgraph. With ``positive``, negative and NaN weights become 0.
 
-        The rows of one CALL share the result. Raises ``GraphError`` for a weight that is missing.
+        The result is cached for the CALL's next input row. Raises ``GraphError`` for a weight that
+        is missing.
         """
         weight = self.configuration.get(WEIGHT)
         kept = self.call.memo.get("graph")
@@ -79,7 +80,10 @@ class Invocation:
         return graph
 
     def compute(self, wanted: str, graph: Graph | None = None, **options: Any) -> Columns:
-        """Run the algorithm for the columns that ``wanted`` lists, and for its summary."""
+        """Run the algorithm. ``wanted`` lists the result columns, separated by spaces.
+
+        The summary is always requested, too.
+        """
         direction = BOTH if self.selection.undirected else OUT
         given = job_options(self.entry, {"direction": direction, **self.passed, **options})
         job = Job(self.entry, graph or self.graph(), given, frozenset([*wanted.split(), "summary"]))
@@ -112,7 +116,7 @@ class Invocation:
         return np.where(is_present(values), values, missing)
 
     def seeds(self) -> Array | None:
-        """The communities that ``seedProperty`` gives; -1 for nodes that have none."""
+        """Read each node's initial community from ``seedProperty``; -1 if the node has none."""
         seeds = self.numbers("seedProperty", -1)
         if seeds is None:
             return None

@@ -49,7 +49,7 @@ def mode_procedures(runner: Runner) -> Iterator[Procedure]:
 
 
 class _AlgorithmMode:
-    """One algorithm in one mode."""
+    """Declares and runs the procedure for one algorithm and mode, such as ``gds.wcc.stream``."""
 
     def __init__(self, algorithm: GdsAlgorithm, mode: str, runner: Runner) -> None:
         self._algorithm = algorithm
@@ -83,7 +83,7 @@ class _AlgorithmMode:
         yield procedure(f"{self._name}.estimate", text, self._estimate, inputs, ESTIMATE, ({},))
 
     def _read(self, given: Any, required: tuple[str, ...]) -> tuple[Configuration, dict[str, Any]]:
-        """Parse a configuration. Return it under GDS's names, and the options for the job."""
+        """Parse a configuration; return all values by GDS name, and the job's options by key."""
         found = read_configuration(self._name, self._options, given, required, self._not_honoured)
         return found, {each.key: found[each.name] for each in self._options if each.key}
 
@@ -127,7 +127,7 @@ class _AlgorithmMode:
 
 
 def _shared_bytes(call: Call) -> int:
-    """The memory of the graph that the rows of a CALL share."""
+    """The size of the unpacked graph that is cached between the input rows of a CALL."""
     return int(call.memo["graph"][2].size_bytes) if "graph" in call.memo else 0
 
 

@@ -1,7 +1,8 @@
 """Native projections: ``CALL gds.graph.project(name, labels, types)``.
 
 The short forms of both arguments are first expanded to maps, which the result shows. The graph is
-then read a page at a time, through the statement's root, so a user projects what that user may see.
+then read a page at a time, through the statement's view of the graph, so a projection contains only
+what its user may see.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ _RELATIONSHIP_PROPERTY = (*_NODE_PROPERTY, _AGGREGATION)
 
 
 def native_configuration(nodes: Any, relationships: Any, given: Any) -> Configuration:
-    """Read the arguments of a native projection, and expand them. Raises ``GraphError``."""
+    """Parse a native projection's arguments, and expand short forms. Raises ``GraphError``."""
     configuration = read_configuration(PROJECT, _OPTIONS, given)
     labels = _entries("node projection", nodes, _LABEL)
     types = _entries("relationship projection", relationships, _TYPE)

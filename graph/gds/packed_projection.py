@@ -1,4 +1,4 @@
-"""A projection: how its parts are made, and how they are read.
+"""Encodes and decodes stored projections, which consist of separately compressed parts.
 
 =====================  ============================================================================
 part                   what it holds
@@ -65,14 +65,14 @@ class Relationships:
 
     @property
     def count(self) -> int:
-        """The number that GDS reports, in which an undirected relationship counts twice."""
+        """The relationship count that GDS reports, in which an undirected one counts twice."""
         if not self.undirected:
             return len(self.sources)
         loops = int(np.count_nonzero(self.sources == self.targets)) if self.aggregated else 0
         return 2 * len(self.sources) - loops
 
     def take(self, rows: Array) -> Relationships:
-        """The relationships at some indices, or where a mask is true."""
+        """Select relationships by an index array or a boolean mask."""
         properties = {name: values[rows] for name, values in self.properties.items()}
         ends = self.sources[rows], self.targets[rows]
         return Relationships(*ends, properties, self.undirected, self.aggregated)
@@ -183,7 +183,7 @@ class PackedProjection:
         return sum([self.types[name].header["count"] for name in chosen])
 
     def members(self, labels: Sequence[str]) -> Array:
-        """A mask of the nodes that have one of some labels."""
+        """A mask of the nodes that have any of ``labels``."""
         if len(labels) == len(self.labels):  # all labels together cover every node
             return np.ones(self.node_count, dtype=np.bool_)
         found = np.zeros(self.node_count, dtype=np.bool_)
@@ -249,7 +249,7 @@ class PackedProjection:
 
 
 class ProjectionSubset:
-    """The nodes of a projection with some labels, and the relationships of some types among them.
+    """The subgraph of a projection that ``nodeLabels`` and ``relationshipTypes`` select.
 
     Raises ``GraphError`` if the projection lacks a label or type.
     """

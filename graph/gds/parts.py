@@ -1,4 +1,4 @@
-"""The bytes of one part of a projection: a header, and arrays that are compressed one by one.
+"""The binary format of a projection's parts: a header, and separately compressed arrays.
 
 ::
 
@@ -94,7 +94,7 @@ def pack(
 
 
 class ProjectionPart:
-    """A part whose header is read, and whose arrays are unpacked on demand."""
+    """An encoded part of a projection. Its arrays are decompressed only on demand."""
 
     __slots__ = ("_arrays", "header")
 

@@ -56,7 +56,7 @@ _ABOUT_THE_SERVER = (
 
 @lru_cache(maxsize=4)
 def gds_procedures(runner: Runner = run_here) -> Mapping[str, Procedure]:
-    """The procedures by their names. ``runner`` runs the jobs of algorithms."""
+    """All ``gds`` procedures, keyed by name. ``runner`` runs the jobs of algorithms."""
     found: dict[str, Procedure] = {}
     listing = procedure(
         "gds.list",

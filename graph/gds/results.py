@@ -1,4 +1,4 @@
-"""The forms of an algorithm's result, and what each does in each mode.
+"""The result types of algorithms, and how each is streamed, written or added to a projection.
 
 A result has a value for each node, pairs of similar nodes, paths, or a traversal. Each form knows
 its modes, and the options and columns that they add, so an algorithm only says which form it has.
@@ -66,7 +66,7 @@ def check_new_type(projection: PackedProjection, name: str) -> None:
 
 @dataclass
 class AlgorithmResult:
-    """The result of an algorithm: the ``columns`` of the mode stream, and the ``statistics``."""
+    """An algorithm's result: ``columns`` for stream mode, and ``statistics`` for the others."""
 
     columns: dict[str, Array]
     statistics: dict[str, Any] = field(default_factory=dict)
@@ -117,7 +117,7 @@ class AlgorithmResult:
 
 @dataclass
 class NodeResult(AlgorithmResult):
-    """A value for each node. ``stored`` names the column that is written."""
+    """A result with one value per node. ``stored`` names the column that write and mutate save."""
 
     stored: str = ""
 
@@ -165,7 +165,7 @@ class PairResult(AlgorithmResult):
 
 
 class PathResult(AlgorithmResult):
-    """Paths. As in GDS, the column ``path`` has virtual relationships, each with its own cost."""
+    """A result of paths. As in GDS, ``path`` has virtual relationships that carry the costs."""
 
     MODES = ("stream", "mutate", "write")
 
@@ -203,7 +203,7 @@ class PathResult(AlgorithmResult):
 
 
 class TraversalResult(AlgorithmResult):
-    """The nodes of a search in the order of their visit, in the column ``nodeIds``."""
+    """The result of BFS or DFS: the column ``nodeIds`` has the nodes in visiting order."""
 
     MODES = ("stream", "stats", "mutate")
 

@@ -64,7 +64,7 @@ _SCALER = (option("type", "string"), option("offset", "float", 0.0))
 
 
 def scaler_of(given: Any) -> Callable[[Array], Array]:
-    """The function for the option ``scaler``: a name, or a map. Raises ``GraphError``."""
+    """Parse the option ``scaler`` (a name or a map) into a function. Raises ``GraphError``."""
     named = {"type": given} if isinstance(given, str) else given
     settings = read_configuration("the option `scaler`", _SCALER, named, ("type",))
     name = settings["type"].upper()

@@ -30,7 +30,7 @@ __all__ = [
 
 
 def check_writable(projection: PackedProjection) -> None:
-    """Raise ``GraphError`` if the nodes of a projection are not those of the database."""
+    """Raise ``GraphError`` if a projection was built from integers instead of database nodes."""
     if not projection.header["stored_nodes"]:
         raise refusal(
             f"The graph `{projection.name}` was projected from integers and not from nodes, so "

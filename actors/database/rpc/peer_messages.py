@@ -1,7 +1,7 @@
-"""Messages between servers besides Raft's own: digests, images, who is connected to whom.
+"""Notes: the messages between servers that are not part of the Raft protocol.
 
-A note travels in the same envelope as Raft's messages (``envelope.py``), and its first byte tells
-it from them::
+A note travels in the same envelope as Raft's messages (``envelope.py``), and its first byte
+identifies its type::
 
     0xD1 digest        index u64, digest 16 bytes
     0xD2 image wanted  at least u64, index u64, term u64, offset u64
@@ -17,7 +17,8 @@ it from them::
     0xDC views wanted  of each view: database i64, index u64
     0xDF parts         MessagePack (``part_notes.py``)
 
-Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
+Like all messages between servers, notes may be lost, duplicated or delayed, so requests are
+retried.
 """
 
 from __future__ import annotations

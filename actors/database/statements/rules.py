@@ -1,8 +1,8 @@
 """The table of commands: who executes each, with which right, and where it may run.
 
 Gateways enforce ``transaction`` and ``read_mode``. The executor enforces the right: a server's
-guard takes it from here (``execution/needs.py``), and a gateway checks it for what it answers
-alone. To add a command, give it a node (``graph/cypher/syntax/commands.py``), a form
+guard takes it from here (``execution/needs.py``), and a gateway checks it for commands that need no
+server. To add a command, give it a syntax node (``graph/cypher/syntax/commands.py``), a parser rule
 (``graph/cypher/parser/commands/``), a row here, and a function in ``gateway/commands/``.
 """
 
@@ -173,7 +173,7 @@ RULES: Final[Mapping[type[c.Action], StatementRule]] = {
     c.NoEffect: _FOR_EVERYBODY,
 }
 
-# Procedures that need what only a gateway knows, by their names in lower case.
+# The rules for procedures that run in the gateway, keyed by lowercase procedure name.
 PROCEDURE_RULES: Final[Mapping[str, StatementRule]] = {
     "dbms.routing.getroutingtable": _FOR_EVERYBODY,
     "dbms.cluster.routing.getroutingtable": _FOR_EVERYBODY,

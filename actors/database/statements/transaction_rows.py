@@ -19,8 +19,8 @@ READER_SILENT = (
     "reader resumes or is replaced."
 )
 
-# The values of a row. ``query_id`` is 0 and ``query`` empty where none runs; ``started`` is in
-# ISO 8601; ``name`` is what the client calls the transaction.
+# The fields of a row, in order. While no query runs, ``query_id`` is 0 and ``query`` is empty.
+# ``started`` is in ISO 8601, and ``name`` is the client's idempotency key.
 ROW = (
     "gateway",
     "connection",
@@ -52,5 +52,5 @@ def is_of_gateway(name: str, gateway: int) -> bool:
 
 
 def connection_name(gateway: int, number: int) -> str:
-    """The id of a client's connection, which is unique in the cluster as a transaction's is."""
+    """The cluster-wide id of a client connection, such as ``bolt-1f2e3d-4``."""
     return f"bolt-{gateway & 0xFFFFFF:x}-{number}"

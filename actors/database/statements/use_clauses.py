@@ -1,10 +1,10 @@
 """Finds the ``USE name`` clauses of a statement, from which a gateway chooses its database.
 
-A transaction has one database, so the gateway must know it before the statement leaves. It then
+A transaction has one database, so the gateway must know it before it sends the statement. It then
 sends the statement with blanks in place of these clauses, which keeps all positions in error
-messages right. The engine knows no names of databases, and refuses a clause that is left.
+messages right. The engine does not know database names, and refuses any remaining USE clause.
 
-The parser finds the clauses. ``classification.use_clauses`` remembers what was found.
+The parser finds the clauses. ``classification.use_clauses`` returns cached results.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class UseClauses:
 
 
 def find_use_clauses(text: str) -> UseClauses | None:
-    """Return the USE clauses of a statement; None if it has none, or cannot be read."""
+    """Return the USE clauses of a statement, or None if the parser finds none."""
     return _find(text) if _MAY_USE.search(text.lower()) else None
 
 
@@ -52,7 +52,8 @@ def _find(text: str) -> UseClauses | None:
         parser = Parser(tokenize(text))
         parser.uses, text = uses, parser.tokens.text
         parser.prefix()
-        # Most statements have one clause, at their beginning, and need not be read further.
+        # Usually the only USE clause is at the start, and the rest of the statement need not be
+        # parsed.
         rest = parser.kinds[parser.at :]
         if "USE" in rest or (uses and ("UNION" in rest or _MAY_GO_ON.search(text))):
             parser.statement()

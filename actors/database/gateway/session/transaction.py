@@ -340,7 +340,7 @@ class GatewayTransaction:
                 pass
 
     def forget(self) -> None:
-        """Drop what the gateway keeps of the transaction."""
+        """Unregister the transaction in the gateway, and release it in its former reader."""
         self._delivery.open_transactions.discard(self.begin.id)
         if self._left:
             self._notify(Release(transaction=self.begin.first_id, group=self.group), self._left)
