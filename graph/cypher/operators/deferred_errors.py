@@ -46,7 +46,8 @@ FAILED = object()
 # A filter bisects failing chunks until the run has had this many errors, which is enough to
 # isolate one bad row. With many bad rows, it is cheaper to pass whole slices on to the recheck.
 _FILTER_ERRORS_MAX = 16
-# A chunk, its halves and its quarters. If all of them fail, that limit would isolate no bad row.
+# Seven attempts cover a chunk, its two halves and its four quarters. If all of them fail, bisection
+# stops, because it could not isolate a bad row within ``_FILTER_ERRORS_MAX`` errors.
 _HOPELESS_ATTEMPTS = 7
 
 _Result = TypeVar("_Result")
@@ -66,9 +67,10 @@ def has_deferred_error(execution: Execution) -> bool:
 def attempts(
     compute: Callable[[Chunk], _Result], chunk: Chunk, execution: Execution, errors_max: float = inf
 ) -> Iterator[tuple[slice, _Result | None]]:
-    """Yield slices that cover a chunk, in any order, each with its result or None if it failed.
+    """Apply ``compute`` to a chunk, and bisect the chunk to isolate the rows that raise errors.
 
-    A slice that fails is halved, unless the run has deferred more than ``errors_max`` errors.
+    Yields (slice, result) pairs that cover the chunk, in any order. The result of a failed slice is
+    None. Bisection stops once the run has deferred more than ``errors_max`` errors.
     """
     budget, cache, pending = execution.budget, execution.context.cache, deque([(0, chunk.length)])
     tried = failed = 0
@@ -100,7 +102,7 @@ def attempts(
 def passing_rows(
     test: Callable[[Chunk], BoolArray], timing: Timing, chunk: Chunk, execution: Execution
 ) -> BoolArray:
-    """The mask of the rows that a filtering step keeps."""
+    """Return the mask of the rows that pass ``test``, handling errors as ``timing`` says."""
     if timing is Timing.WRITTEN or (timing is Timing.RECHECK and has_deferred_error(execution)):
         return test(chunk)
     if timing is Timing.CAUGHT:
@@ -203,7 +205,7 @@ class KeyGuardOperator(Operator):
         self.input, self.keys, self.labels, self.remainder = input, keys, labels, remainder
 
     def stream(self, execution: Execution) -> Iterator[Chunk]:
-        return self.run(execution)  # it has no node in the plan, so PROFILE leaves it out
+        return self.run(execution)  # The guard has no plan node, so it is not measured for PROFILE.
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context, budget = execution.context, execution.budget

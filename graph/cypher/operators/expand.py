@@ -69,7 +69,11 @@ Found = tuple[IntArray, IntArray, IntArray]  # positions, relationships, neighbo
 def differs(
     chunk: Chunk, names: tuple[str, ...], rows: IntArray, relationships: IntArray
 ) -> BoolArray | None:
-    """A mask of the relationships that do not occur in the row's ``names`` columns (None: all)."""
+    """Check relationship uniqueness against the columns ``names``.
+
+    Returns a mask that is true where ``relationships[i]`` occurs in none of those columns in row
+    ``rows[i]``. Returns None if there are no such columns.
+    """
     mask: BoolArray | None = None
     for vector in [each for name in names for each in _by_position(chunk.columns[name])]:
         if vector.kind is Kind.RELATIONSHIP:
@@ -131,7 +135,11 @@ class ExpandOperator(Operator):
         distinct_from: tuple[str, ...],
         names: Compiled | None = None,
     ) -> None:
-        """``names`` is an expression for the types, which a filter above checks again."""
+        """Set up an expansion from ``source`` that binds ``relationship`` and ``target``.
+
+        For dynamic types, as in ``-[:$(names)]->``, ``names`` computes each row's types. It only
+        saves reads: a later filter still checks the type of each relationship.
+        """
         self.names = names
         # The input columns that no later operator reads. The compiler sets this.
         self.dropped: frozenset[str] = frozenset()
@@ -241,7 +249,7 @@ class DegreeOperator(Operator):
 
 
 class ExpandIntoOperator(Operator):
-    """Relationships between two bound nodes, walked from the end with fewer of them."""
+    """Finds the relationships between two bound nodes, expanding the end with the lower degree."""
 
     __slots__ = (
         "direction",
@@ -365,7 +373,7 @@ def _by_runs(
     """
     runs, relationships, neighbours = root.expand(begin[heads], direction, types)
     nodes = root.next_node_id
-    if len(heads) * nodes >= 2**63:  # a run and an id would not fit into one key
+    if len(heads) * nodes >= 2**63:  # the combined key ``run * nodes + id`` would overflow
         ids, numbers = numbered(np.concatenate([neighbours, end]))
         nodes, neighbours, end = len(ids), numbers[: len(neighbours)], numbers[len(neighbours) :]
     found = runs * nodes + neighbours
@@ -474,7 +482,7 @@ class BoundRelationshipOperator(Operator):
 
 
 class BoundRelationshipsOperator(Operator):
-    """A bound list of relationships as a variable-length pattern: they must form a chain."""
+    """Matches a variable-length pattern against an already bound list of relationships."""
 
     __slots__ = (
         "bound",

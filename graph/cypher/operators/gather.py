@@ -1,4 +1,4 @@
-"""The operator of ``Gather``: it has workers run the parts of its input, and yields their rows.
+"""The ``Gather`` operator, which runs the parts (id ranges) of a parallel read on workers.
 
 Rows are output in the order of the parts, no matter which part finishes first, so the answer does
 not depend on the workers. The statement's thread keeps each worker supplied. It runs a part itself
@@ -42,7 +42,7 @@ __all__ = ["DividedRun", "GatherOperator", "NotDivided", "Task"]
 # A read is split into ``_LINEAR_PARTS`` parts per worker, or into ``_OTHER_PARTS`` per worker if
 # the parts repeat some of each other's work. ``_PARTS_MAX`` limits the total.
 _LINEAR_PARTS, _OTHER_PARTS, _PARTS_MAX = 16, 4, 1_024
-# A part takes a millisecond or two to begin, and so should not be shorter than this.
+# The minimum expected duration of a part, since starting one takes a millisecond or two.
 _PART_SECONDS_MIN = 0.015
 # No further part starts while the buffered rows of finished parts exceed this size.
 _WAITING_BYTES_MAX = 64 << 20
@@ -55,7 +55,7 @@ class NotDivided(Exception):
 
 
 class Task(Struct, array_like=True):
-    """A part, serialized for another process."""
+    """One part of a parallel read, serialized for a worker in another process."""
 
     plan: bytes
     ids: IdRange
@@ -68,7 +68,10 @@ class Task(Struct, array_like=True):
 
 
 class DivisionTrial(Protocol):
-    """Decides from the middle part whether dividing pays. Its methods raise ``NotDivided``."""
+    """Decides whether parallel execution pays, by timing the middle part of the read.
+
+    Its methods raise ``NotDivided`` to switch to serial execution.
+    """
 
     is_doubtful: bool  # if set, no other part starts until the middle part has been judged
 
@@ -92,7 +95,8 @@ class DividedRun:
     queue: PartQueue
     limits: QueryLimits
     thread_seconds: Callable[[], float]
-    trial: DivisionTrial | None  # None: the statement is divided whether that pays or not
+    # None means that the statement runs in parallel whether or not that pays.
+    trial: DivisionTrial | None
     seconds: float  # the time of a serial run; 0 if unknown
     workers_seconds: float = 0.0  # the total processor time of the workers
     stops: list[_Flag] = field(default_factory=list)  # the stop flag of each gather
@@ -105,7 +109,7 @@ class DividedRun:
 
 
 class GatherOperator(Operator):
-    """Yields the rows of all parts of its input."""
+    """Runs its input in parallel for ranges of ids, and yields the rows in the order of ranges."""
 
     __slots__ = ("input", "plan")
 
@@ -128,7 +132,7 @@ class GatherOperator(Operator):
 
 
 class _GatherPart:
-    """A part as workers see it (``runtime/workers.py``)."""
+    """One id range of a parallel read, as a job for the workers (``runtime/workers.py``)."""
 
     __slots__ = ("_gathering", "_outcome", "_run", "_sent", "ids", "is_back", "is_put", "worker")
 
@@ -184,10 +188,11 @@ class _Gathering:
             self.shared.limits,
             cancelled=self.is_stopped,
             memory=None,
-            disk_bytes_max=0,  # a part that does not fit comes back, and spills in this thread
+            # Workers never spill. The statement's thread reruns a part that does not fit in memory.
+            disk_bytes_max=0,
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
-        self._parts: list[_GatherPart] = []  # those whose rows have not been yielded yet
+        self._parts: list[_GatherPart] = []  # the parts whose rows have not been yielded yet
         self._undone = 0
 
     @cached_property

@@ -61,7 +61,7 @@ _PAGED_ROWS = 64
 
 
 class IndexTarget:
-    """The label and keys of an index, the output column, and the timing of the lookup."""
+    """Describes an index lookup: which index, its output column, and how it handles errors."""
 
     __slots__ = ("entity", "keys", "kind", "label", "remainder", "timing", "variable", "vector")
 
@@ -92,7 +92,7 @@ class IndexTarget:
     def joined(
         self, chunk: Chunk, row: int, ids: IntArray, execution: Execution
     ) -> Iterator[Chunk]:
-        """One row of a chunk with each of ``ids``."""
+        """Join row number ``row`` of a chunk with each of the entities ``ids``."""
         found = {self.variable: Vector(self.vector, ids)}
         if chunk.columns:
             joined = pick(chunk, np.full(len(ids), row, dtype=np.int64), found)
@@ -102,7 +102,7 @@ class IndexTarget:
 
 
 class _RowsOperator(Operator):
-    """Asks an index for each row of the input on its own."""
+    """Base of the operators that do a separate index lookup for each input row."""
 
     __slots__ = ("given", "input", "members")
 
@@ -146,7 +146,7 @@ def _has_failed(values: list[Any]) -> bool:
 
 
 def _with_key(execution: Execution, index: IndexInfo, values: list[Any]) -> Iterator[IntArray]:
-    """Yield the ids that have one key of an index, in pages."""
+    """Yield the ids of the entities whose index key equals ``values``, in batches."""
     found: Iterator[IntArray] = execution.context.root.index_pages(
         index, RangeShape(equal=len(values)), values, page_sizes(execution)
     )
@@ -154,7 +154,10 @@ def _with_key(execution: Execution, index: IndexInfo, values: list[Any]) -> Iter
 
 
 def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
-    """Whether to read the ``keys`` keys one by one, so that a LIMIT can stop the lookup early."""
+    """Whether to look up keys one at a time, so that a LIMIT can stop the lookup early.
+
+    ``keys`` is the number of keys to look up.
+    """
     if not execution.soon or index.constraint is not None:
         return False
     counts = counts_of(execution.context.root)
@@ -162,7 +165,7 @@ def _worth_paging(execution: Execution, index: IndexInfo, keys: int) -> bool:
 
 
 class IndexSeekOperator(_RowsOperator):
-    """Index equality, one probe for each input row."""
+    """Looks up entities by equality on all keys of an index, once for each input row."""
 
     __slots__ = ("estimate",)
 
@@ -248,7 +251,7 @@ class IndexInOperator(_RowsOperator):
 
 
 class IndexRangeOperator(_RowsOperator):
-    """A range of an index, in its order."""
+    """Scans a range of an index for each input row, in index order."""
 
     __slots__ = ("shape",)
 
@@ -301,7 +304,7 @@ class IndexSearchOperator(_RowsOperator):
 
 
 class IndexAreaOperator(_RowsOperator):
-    """Points near a place or in a box."""
+    """Uses a point index to find the candidates within a distance or a bounding box."""
 
     __slots__ = ("shape",)
 

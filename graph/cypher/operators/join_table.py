@@ -1,7 +1,7 @@
-"""The table of a join: finds the rows that have a key, for many keys at once.
+"""The hash join's table, which finds the matching rows for many keys at once.
 
-Each distinct key has a code, and the rows are sorted by it. One column of integers, nodes or
-relationships is coded by NumPy. Other keys are coded by a dictionary.
+Each distinct key gets an integer code, and the rows are sorted by that code. NumPy computes the
+codes for a single column of integers, nodes or relationships. Other keys use a Python dictionary.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ def _are_integers(keys: Sequence[Vector]) -> bool:
 
 
 def _places(integers: Vector, keys: Vector) -> IntArray:
-    """The place of each key among ascending integers or entities; ``_NO_CODE`` if it has none."""
+    """Return the index of each key in the sorted ``integers``, or ``_NO_CODE`` if it is absent."""
     if keys.kind is not integers.kind:
         keys = tighten([_as_kind(value, integers.kind) for value in boxed(keys)])
     if keys.kind is not integers.kind or not len(integers):

@@ -30,7 +30,7 @@ _TABLE_BYTES = 80
 
 @dataclass(slots=True)
 class _BuildSide:
-    """All rows of the right side of a join, and what they take in memory."""
+    """The materialized right side of a join, and its size in memory."""
 
     rows: Chunk | None
     size_bytes: int
@@ -195,7 +195,7 @@ class HashJoinOperator(Operator):
         execution.budget.release(0 if held is None else held.size_bytes)
 
     def _build(self, execution: Execution) -> _BuildSide:
-        """The right side, with its table unless it is empty or has spilled."""
+        """Materialize the right side, and build its hash table unless it is empty or spilled."""
         failed: list[Chunk] = []
         keys = self._keys(self.right_keys, execution, failed)
         held = _hold(self.right, execution, keys)
@@ -223,7 +223,7 @@ def _products(left: Chunk, rights: Iterable[Chunk], execution: Execution) -> Ite
 
 
 class UnionOperator(Operator):
-    """The rows of one part after those of another, by column name."""
+    """Concatenates the rows of all parts (UNION ALL), matching their columns by name."""
 
     __slots__ = ("names", "parts")
 

@@ -57,7 +57,7 @@ def _any_label(root: GraphReads, ids: IntArray, labels: tuple[str, ...]) -> Bool
 
 
 def _kept(chunk: Chunk, mask: BoolArray) -> Iterator[Chunk]:
-    """The rows where the mask is true, if there are any."""
+    """Yield the rows where the mask is true as one chunk, or nothing if there are none."""
     if mask.all():
         yield chunk
     elif mask.any():
@@ -190,7 +190,8 @@ class DynamicTypeOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         for chunk in self.input.stream(execution):
-            # The rows that ask for each type. None means any type, which ``$all([])`` asks for.
+            # Maps each type to the rows that need it. The key None means any type, as for
+            # ``$all([])``.
             wanted: dict[str | None, list[int]] = {}
             for row, value in enumerate(boxed(self.names.evaluate(chunk, execution.context))):
                 for name in given_names(value) or (None,) * self.every:
@@ -208,7 +209,10 @@ class DynamicTypeOperator(Operator):
 def _by_one_scan(
     execution: Execution, chunk: Chunk, variable: str, kind: Kind, wanted: Mapping[Any, list[int]]
 ) -> Iterator[Chunk]:
-    """Join each entity with the rows that ``wanted`` has for one of its labels, or for its type."""
+    """Scan all entities once, and join each with the input rows that need its label or type.
+
+    ``wanted`` maps each label or type to the numbers of those rows.
+    """
     root, size = execution.context.root, execution.chunk_rows
     for ids in _pages(execution, kind, None):
         if kind is Kind.NODE:

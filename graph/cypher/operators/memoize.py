@@ -1,4 +1,4 @@
-"""Runs an inner plan once for each distinct key of the input rows, and joins its rows with them.
+"""Caches an inner plan's results by key, so that it runs once for each distinct key.
 
 The operator counts how often keys repeat. While repeats are rare, the inner plan runs for every row
 and nothing is cached, so a wrong estimate costs little. The cache may use a small share of the
@@ -129,7 +129,7 @@ class _Memo:
 
 
 class MemoizeOperator(Operator):
-    """Each input row with the rows that the inner plan gives for its keys."""
+    """Joins each input row with the inner plan's results for its key, which are cached."""
 
     __slots__ = ("inner", "input", "shape")
 
@@ -163,7 +163,7 @@ class MemoizeOperator(Operator):
             budget.release(kept_bytes)
 
     def _computed(self, execution: Execution, chunk: Chunk) -> Iterator[tuple[IntArray, Chunk]]:
-        """The rows of the inner plan for a chunk, each with the row that it belongs to."""
+        """Run the inner plan without the cache. Yield (input row numbers, result rows) batches."""
         row = self.shape.row
         columns = {name: chunk.columns[name] for name in self.shape.keys}
         argument = Chunk({**columns, row: Vector(Kind.INT, arange(chunk.length))}, chunk.length)
@@ -199,7 +199,7 @@ class MemoizeOperator(Operator):
     def _fill(
         self, execution: Execution, chunk: Chunk, codes: IntArray, memo: _Memo, room_bytes: int
     ) -> bool:
-        """Enter the rows of a chunk's unknown keys. False if they do not fit."""
+        """Compute and cache the results for a chunk's new keys. Return False if they don't fit."""
         budget, equal = execution.budget, self.shape.equal
         memo.known = grown(memo.known, memo.keys.group_count)
         missing = np.flatnonzero(memo.known.take(codes) == 0)
@@ -244,7 +244,10 @@ class MemoizeOperator(Operator):
 
 
 def _identities(vector: Vector, basis: list[Any]) -> Vector:
-    """A vector that is equal for identical keys. Adds the objects it depends on to ``basis``."""
+    """Convert a key column to one whose values are equal only for indistinguishable keys.
+
+    The objects on which this encoding depends are appended to ``basis`` (see ``_Memo``).
+    """
     if vector.kind is Kind.FLOAT:
         basis.append(Kind.FLOAT)
         return Vector(Kind.INT, vector.data.view(np.int64), vector.valid)

@@ -86,12 +86,15 @@ class NodeOrder:
         return found if len(found) == len(self.of_row) and self._holds(execution) else []
 
     def first_row_after(self, chunk: Chunk, node: int) -> int:
-        """Where the rows of later nodes than ``node`` begin in a chunk."""
+        """Return the index of a sorted chunk's first row whose node id is above ``node``."""
         return int(np.searchsorted(chunk.columns[self.node].data, node, side="right"))
 
     @staticmethod
     def are_unique(values: Vector) -> bool:
-        """Whether each value of a uniqueness-constrained key identifies one node, unlike null."""
+        """Whether each of these values of a unique property is sure to identify one node.
+
+        Null does not, because many nodes may lack the property.
+        """
         if values.kind is Kind.OBJECT:
             return set(map(type, values.data.tolist())) <= {int, str}
         return values.kind is not Kind.FLOAT and not values.null_mask().any()

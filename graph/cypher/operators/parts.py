@@ -1,4 +1,4 @@
-"""One part of a read: a run of some operators whose first scan gives only a range of ids.
+"""Runs one *part* of a parallel read: the plan with its first scan limited to a range of ids.
 
 Each row of the read comes from exactly one part (``rules/division.py``). A part that a worker runs
 has a budget of its own, and buffers its rows until the statement takes them.
@@ -102,7 +102,7 @@ def pages_of(root: GraphReads, entity: str, label: str | None) -> Iterator[IntAr
 
 
 def id_ranges(execution: Execution, entity: str, label: str | None, count: int) -> list[IdRange]:
-    """About ``count`` ranges that cover all ids, with equally many of a label or type in each."""
+    """Split all ids into about ``count`` ranges with equal numbers of the label's entities."""
     counts = counts_of(root := execution.context.root)
     if entity == NODE:
         total = counts.node_count if label is None else counts.label_count(label)
@@ -134,20 +134,26 @@ class PartOutcome(Struct):
     measured: dict[int, Measured]  # for PROFILE
 
     def encode(self, *, as_columns: bool = False) -> bytes:
-        """Raises ``GraphError`` or ``ValueError`` if a value cannot be sent."""
+        """Serialize the result.
+
+        Raises ``GraphError`` or ``ValueError`` if a value cannot be sent.
+        """
         rows = [pack_chunk(chunk, as_columns=as_columns) for chunk in self.rows]
         return msgpack.encode(_PackedOutcome(rows, self.values_bytes, self.seconds, self.measured))
 
     @staticmethod
     def decode(data: bytes) -> PartOutcome:
-        """Raises ``GraphError`` or ``ValueError`` if the bytes are malformed."""
+        """Deserialize a result.
+
+        Raises ``GraphError`` or ``ValueError`` if the bytes are malformed.
+        """
         packed = msgpack.decode(data, type=_PackedOutcome)
         rows = [unpack_chunk(chunk) for chunk in packed.rows]
         return PartOutcome(rows, packed.values_bytes, packed.seconds, packed.measured)
 
 
 class PartRun:
-    """A worker's run of one part, under its own limits. Others may read ``budget`` meanwhile."""
+    """A worker's run of one part, under its own limits. Other threads may read ``budget``."""
 
     __slots__ = ("_execution", "budget")
 
@@ -185,7 +191,7 @@ class PartRun:
 
 
 def _weighed_bytes(chunk: Chunk) -> int:
-    """The memory of a chunk with its strings and lists, by a sample of them.
+    """Estimate a chunk's memory, including its strings and lists, from a sample of its rows.
 
     The budget does not include stored values that were read, because a serial run streams them.
     """

@@ -45,7 +45,7 @@ def _same(nodes: IntArray, others: IntArray) -> bool:
 
 
 def places_in(nodes: IntArray, ids: IntArray) -> IntArray:
-    """The place in ``nodes`` of each of ``ids``, or -1. Both are ascending and distinct."""
+    """Return the index in ``nodes`` of each of ``ids``, or -1. Both must be sorted and unique."""
     first = stop = 0
     if len(ids):
         first, stop = nodes.searchsorted((ids.item(0), ids.item(-1) + 1)).tolist()
@@ -76,7 +76,7 @@ class Weights:
 
     @staticmethod
     def of(nodes: IntArray, values: npt.NDArray[Any]) -> Weights:
-        """The weights of those nodes whose value is not 0, or not false."""
+        """Build a sparse vector from a dense one, dropping nodes whose value is 0 or False."""
         if np.count_nonzero(values) < len(values):
             kept = values.astype(np.bool_, copy=False).nonzero()[0]
             nodes, values = nodes.take(kept), values.take(kept)
@@ -145,7 +145,7 @@ class Pairs:
 
     @property
     def rows(self) -> Sparse:
-        """The matrix with a row for each source."""
+        """The matrix in CSR layout, with a row for each source. A transpose is built lazily."""
         if self._layouts[self._side] is None:
             self._layouts[1] = self._layouts[0].T.tocsr()
         return self._layouts[self._side]
@@ -163,7 +163,7 @@ class Pairs:
         return found
 
     def applied(self, values: Floats | None) -> Floats:
-        """The product with a vector over the targets; None stands for ones."""
+        """Multiply the matrix by a dense vector over its targets. None means all ones."""
         if values is None:
             if self.is_simple and not self._side:
                 return self.degrees.astype(np.float64)
@@ -172,11 +172,11 @@ class Pairs:
         return found
 
     def summed(self, weights: Weights) -> Weights:
-        """For each source, the sum of its entries, each times the weight of its target."""
+        """Multiply the matrix by a sparse vector over its targets, giving one over its sources."""
         return Weights.of(self.sources, self.applied(weights.at(self.targets)))
 
     def greatest(self, keys: Floats) -> Floats:
-        """For each target, the greatest of the ``keys`` of its sources; else minus infinity."""
+        """For each target, return the maximum of its sources' ``keys``, or -inf if it has none."""
         stored, found = self._layouts[0], np.full(len(self.targets), -np.inf)
         if not self._side:
             np.maximum.at(found, stored.indices, keys.repeat(self.degrees))
@@ -185,7 +185,7 @@ class Pairs:
         return found
 
     def loops(self) -> Weights:
-        """The entries whose source is their target."""
+        """Return the diagonal: the entries whose source and target are the same node."""
         columns = places_in(self.targets, self.sources)
         rows = np.arange(len(columns)).repeat(self.degrees)
         found = np.flatnonzero(columns.take(rows) == self.rows.indices)
@@ -227,7 +227,7 @@ class Pairs:
         return Pairs(self.sources.take(places), self.targets.take(met), rows, self.is_simple)
 
     def scaled(self, of_sources: Floats | None, of_targets: Floats | None) -> Sparse:
-        """The matrix, with each entry times the numbers of its source and of its target."""
+        """Scale the rows by ``of_sources`` and the columns by ``of_targets``. None means 1."""
         rows = self.rows
         values = rows.data if of_sources is None else rows.data * of_sources.repeat(self.degrees)
         values = values if of_targets is None else values * of_targets.take(rows.indices)

@@ -68,7 +68,7 @@ class CompiledPattern:
     parts: Sequence[tuple[NodePlan, Operator]]
 
     def terms_in(self, root: GraphReads) -> Terms | None:
-        """The terms that may have matches in a graph; None if they are too many."""
+        """Return the inclusion-exclusion terms to count in a graph; None if there are too many."""
         return self.terms[
             any(root.may_have_loops(link.types or None) for link in self.pattern.links)
         ]
@@ -78,7 +78,7 @@ class Factors:
     """The vectors and matrices for counting a pattern.
 
     ``given`` restricts the nodes of the first variable, unless it is None. ``weights`` has the
-    vector of each variable, by the variable's position among the pattern's nodes.
+    vector of each variable, keyed by the variable's position among the pattern's nodes.
 
     Raises:
         NoRoomError: they do not fit into the room.
@@ -117,7 +117,8 @@ class Factors:
         # large.
         size = _TESTED_ROWS if size > CHUNK_ROWS else size
         self._execution = replace(execution.alone(), chunk_rows=size)
-        self._matrices: dict[int, AdjacencyMatrix] = {}  # the store's matrices, by link
+        # The store's matrices, keyed by link number.
+        self._matrices: dict[int, AdjacencyMatrix] = {}
         links, names = compiled.pattern.links, compiled.pattern.nodes
         self._ends = [(names.index(link.source), names.index(link.target)) for link in links]
         self._pairs: dict[Members, Pairs] = {}
@@ -201,7 +202,7 @@ class Factors:
     def _tested(
         self, variable: int, weights: Weights, found_by: tuple[int, int] = (-1, 0)
     ) -> Weights:
-        """The weights of those candidates that pass all tests of a variable.
+        """Drop the candidate nodes that fail a variable's tests, and return the others' weights.
 
         ``found_by`` says where the candidates come from: the number of a link, and 0 for its source
         or 1 for its target.
@@ -303,7 +304,10 @@ class Factors:
         direction: Direction,
         types: tuple[str, ...] | None,
     ) -> Pairs | None:
-        """The store's matrix, or its rows for ``nodes`` if they are a small part of it."""
+        """Return the store's adjacency matrix for link ``number``, or None if there is none.
+
+        If the rows of ``nodes`` are a small part of the matrix, only those rows are returned.
+        """
         self._room.check()
         matrix = self._execution.context.root.adjacency_matrix(nodes, DIRECTIONS[direction], types)
         if matrix is None:
@@ -344,7 +348,7 @@ class Factors:
     def _edges(
         self, nodes: IntArray | None, direction: Direction, types: tuple[str, ...] | None
     ) -> Iterator[Edges]:
-        """The sources, ids and targets of the relationships of some nodes, or of all."""
+        """Yield (sources, ids, targets) for the relationships of ``nodes``, or all if None."""
         root, size = self._execution.context.root, self._execution.chunk_rows
         if nodes is None:
             for name in types or (None,):
@@ -359,7 +363,7 @@ class Factors:
                 yield some.take(rows), ids, ends
 
     def _passing(self, number: int, edges: Edges, is_turned: bool) -> Edges:
-        """The relationships that pass the tests of a link."""
+        """Filter ``edges`` by the predicates of link ``number``."""
         for test in self._compiled.tests[number]:
             whole = self._columns(number, edges, is_turned)
             masks = [np.empty(0, dtype=np.bool_), *map(true_rows, self._evaluated(test, whole))]
@@ -367,7 +371,7 @@ class Factors:
         return edges
 
     def _columns(self, number: int, edges: Edges, is_turned: bool) -> Chunk:
-        """Relationships as rows with the variables of a link."""
+        """Wrap ``edges`` in a chunk whose columns are the three variables of link ``number``."""
         link = self._compiled.pattern.links[number]
         names = (link.source, link.relationship, link.target)[:: -1 if is_turned else 1]
         kinds = Kind.NODE, Kind.RELATIONSHIP, Kind.NODE

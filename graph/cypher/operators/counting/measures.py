@@ -1,4 +1,4 @@
-"""Aggregates of a value of one node or one relationship, over the matches of a pattern.
+"""Aggregates a node's or relationship's value over a pattern's matches, without listing them.
 
 A sum is a count in which each node is weighted by its value, so it adds up over the terms
 (``plan/terms.py``) as a count does. A minimum or maximum is propagated along the pattern, from the
@@ -63,7 +63,10 @@ class Measurer:
     def columns(
         self, measures: Sequence[Measure], compiled: CompiledPattern, budget: Budget
     ) -> dict[str, Vector]:
-        """The column of each measure. Raises ``CannotCountError`` unless it would be exact."""
+        """Compute a column for each aggregate.
+
+        Raises ``CannotCountError`` if a result might be inexact.
+        """
         columns: dict[str, Vector] = {}
         for subject in dict.fromkeys(measure.subject for measure in measures):
             found: dict[str, Vector] = {}
@@ -119,7 +122,7 @@ class Measurer:
         return self._counts if all(map(np.all, present)) else self._weighed(parts, present)
 
     def _sum(self, parts: list[_MeasuredTerm], values: list[Vector]) -> Vector:
-        """The sum for each node, or null for a node without values."""
+        """Return the sum for each group, or null for a group without any non-null value."""
         kinds = {vector.kind for vector in values if not vector.null_mask().all()}
         if not kinds:
             return Vector.nulls(Kind.INT, len(self._nodes))
@@ -159,7 +162,7 @@ class Measurer:
         return values.take(np.where(is_found, order.take(found), is_null.argmax()))
 
     def _weighed(self, parts: list[_MeasuredTerm], numbers: Sequence[Floats | BoolArray]) -> Floats:
-        """The count with each node of the measured variable weighted by its ``numbers`` entry."""
+        """Count each group's matches, weighting each node of the measured variable by a number."""
         total = np.zeros(len(self._nodes))
         for part, own in zip(parts, numbers, strict=True):
             network = part.network.copy()
@@ -183,5 +186,5 @@ class Measurer:
 
 
 def _at(nodes: IntArray, keys: Floats, ids: IntArray) -> Floats:
-    """The keys of the nodes ``ids``, and minus infinity for those that have none."""
+    """Look up ``ids`` in ``nodes``, and return their ``keys``, or -inf for absent ids."""
     return keys if ids is nodes else np.append(keys, -np.inf).take(places_in(nodes, ids))

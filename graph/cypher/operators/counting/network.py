@@ -1,6 +1,6 @@
-"""A factor network: the vectors and matrices of one term (``plan/terms.py``), by variable.
+"""A factor network: the vectors and matrices for counting one term (``plan/terms.py``).
 
-Its *count* is the sum, over all ways to give each variable a node, of the product of all factors.
+Its *count* is the sum, over all assignments of nodes to variables, of the product of all factors.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ __all__ = ["FactorNetwork"]
 
 
 class FactorNetwork:
-    """Weights for each variable, and at most one factor between two variables. It is connected."""
+    """A connected graph of variables, with a vector per variable and a matrix per linked pair."""
 
     __slots__ = ("links", "weights")
 
@@ -34,7 +34,7 @@ class FactorNetwork:
 
     @property
     def size_bytes(self) -> int:
-        """The bytes of its factors between two variables."""
+        """The total memory of the network's matrices."""
         twice = [pairs.size_bytes for links in self.links.values() for pairs in links.values()]
         return sum(twice) // 2
 
@@ -68,7 +68,10 @@ class FactorNetwork:
         del self.weights[variable]
 
     def sum_leaves(self, kept: Collection[int]) -> None:
-        """Repeatedly sum a variable with one neighbour into that neighbour, unless ``kept``."""
+        """Eliminate each variable with one neighbour by summing it into that neighbour's weights.
+
+        This repeats until no such variable is left. The variables in ``kept`` are never eliminated.
+        """
         while leaves := [v for v, links in self.links.items() if len(links) == 1 and v not in kept]:
             # Take the leaf that was loaded last. Its matrix already has one row for each node of
             # the neighbour, which is the layout that the sum needs.

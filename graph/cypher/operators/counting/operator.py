@@ -171,7 +171,10 @@ class CountMatchesOperator(Operator):
         axes: Sequence[str],
         counts: Counts,
     ) -> Iterator[Chunk]:
-        """Join each input row with its first node's counts. ``firsts`` comes from ``numbered``."""
+        """Join each input row with the counts for its start node.
+
+        ``firsts`` holds the distinct start nodes, and each row's index into them.
+        """
         heads = np.flatnonzero(np.diff(counts.nodes[0], prepend=-1))
         found = places_in(counts.nodes[0].take(heads), firsts[0]).take(firsts[1])
         some = np.flatnonzero(found >= 0)

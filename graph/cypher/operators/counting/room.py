@@ -1,4 +1,4 @@
-"""The memory and the time of one count, within the statement's budget."""
+"""Memory accounting and deadline checks for ``CountMatches``, within the statement's budget."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ class CountMemory:
 
     @property
     def entries_max(self) -> int:
-        """The most entries that a product should have."""
+        """The maximum number of entries for one matrix product, given the remaining memory."""
         return max(min(_ENTRIES_MAX, self._budget.left_bytes // (4 * _ENTRY_BYTES)), 1)
 
     def has(self, size_bytes: int) -> bool:

@@ -1,1 +1,1 @@
-"""Operators that find paths: of variable length, shortest, lightest, quantified."""
+"""Operators for variable-length, quantified, shortest and weighted shortest paths."""

@@ -1,4 +1,4 @@
-"""Shortest walks that an automaton accepts (``planner/matching/automaton.py``).
+"""Finds the shortest walks that a path automaton accepts (``planner/matching/automaton.py``).
 
 The search is breadth first over pairs of a node and a state. It reaches each pair once, so its time
 is linear in the graph, whereas the number of trails is exponential. A second search goes backwards
@@ -29,13 +29,13 @@ __all__ = ["Automaton"]
 
 @dataclass(frozen=True, slots=True)
 class Automaton:
-    """Transitions with their compiled steps, and the columns of a path's first and last node."""
+    """A compiled path automaton. ``ends`` are the columns of the path's first and last node."""
 
     transitions: tuple[tuple[Transition, Steps], ...]
     ends: tuple[str, ...]
 
     def shortest(self, execution: Execution, chunk: Chunk, rows: IntArray) -> dict[int, list[int]]:
-        """The relationships of a shortest walk, for those of ``rows`` that have one."""
+        """Map each of ``rows`` that has an accepted walk to the relationships of a shortest one."""
         sources, targets = (entity_ids(chunk.columns[name], Kind.NODE)[0] for name in self.ends)
         shared = all(steps.alike for _, steps in self.transitions)
         groups: dict[int, list[int]] = {}
@@ -93,7 +93,7 @@ def _meet(search: _AutomatonSearch, back: _AutomatonSearch) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class _Reached:
-    """Sorted nodes that entered a state together.
+    """A sorted batch of nodes that the search has reached in one state, by one transition.
 
     ``places`` has the position of each node's predecessor in ``before.nodes``.
     """
@@ -171,12 +171,12 @@ class _AutomatonSearch:
         return within if self.width and self.depth < steps else within & (seen != 0)
 
     def grow(self) -> None:
-        """Walk one relationship further."""
+        """Advance the search by one hop."""
         self.depth += 1
         self._enter([new for each in self._level for new in self._following(each, walking=True)])
 
     def _enter(self, level: list[_Reached]) -> None:
-        for reached in level:  # the list grows meanwhile
+        for reached in level:  # the loop also visits the items that it appends
             level += self._following(reached, walking=False)
         self._accepted += [reached for reached in level if reached.state == self._last]
         self._level, self.width = level, sum(len(reached.nodes) for reached in level)
@@ -210,7 +210,7 @@ class _AutomatonSearch:
                     yield _Reached(transition.target, nodes, reached, places[new[first]], over)
 
     def walk_to(self, target: int) -> list[int] | None:
-        """The relationships of the walk to a node, the last one first."""
+        """Return the accepted walk to ``target`` as relationship ids in reverse order, or None."""
         for reached in self._accepted if self.has_accepted(np.array([target])) else ():
             place = int(reached.nodes.searchsorted(target))
             if place == len(reached.nodes) or reached.nodes[place] != target:

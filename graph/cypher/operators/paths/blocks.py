@@ -192,11 +192,14 @@ class TrailsOperator(Operator):
     def pruning(
         self, execution: Execution, chunk: Chunk
     ) -> Callable[[TrailBlock], BoolArray] | None:
-        """A filter that drops hopeless trails, or None. It is requested once trails are many."""
+        """Return a filter that drops the trails which cannot become a match, or None.
+
+        This is called only after many trails have been enumerated.
+        """
         return None
 
     def postpones_pruning(self, execution: Execution, block: TrailBlock, trails: int) -> bool:
-        """Whether ``pruning`` would still cost more than it saves, after listing some trails."""
+        """Whether ``pruning`` is not yet worth its cost, after ``trails`` trails were listed."""
         return False
 
     def plain_network(
@@ -215,7 +218,10 @@ class TrailsOperator(Operator):
     def rows_for(
         self, execution: Execution, chunk: Chunk, work_max: float = inf
     ) -> Iterator[Chunk]:
-        """The output for one chunk. Raises ``TooManyPathsError`` beyond ``work_max``."""
+        """Yield the output rows for one input chunk.
+
+        Raises ``TooManyPathsError`` if the work, measured in trails, exceeds ``work_max``.
+        """
         execution.budget.check()
         ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
         rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
@@ -302,7 +308,8 @@ class TrailsOperator(Operator):
             )
             if self.into and chunk.length == 1 and not len(target):
                 target = nodes.take(self._arrived(chunk, stretch)[:1])
-            # Beyond its target, a trail goes on only because a cycle might lead back there.
+            # A trail continues past its target only because a cycle might lead back to it. Stop if
+            # the target is unreachable from the frontier.
             if len(target) and len(nodes) >= size and size < _STRETCH_TRAILS_MAX:
                 useful = leading_to(network, target, _TRAIL_WORK * size)
                 if useful is not None and not among(useful, distinct(trails.frontier)).any():
@@ -354,7 +361,7 @@ class TrailsOperator(Operator):
             yield from self._output(chunk, waiting, sizes)
 
     def _arrived(self, chunk: Chunk, block: TrailBlock | _Stretch) -> IntArray:
-        """The places of the trails that end at the target of their row."""
+        """Return the indexes of the trails that end at the bound target node of their row."""
         targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
         mask = targets[block.rows] == block.nodes
         return np.flatnonzero(mask if valid is None else mask & valid[block.rows])

@@ -39,7 +39,7 @@ class Histories:
 
     @staticmethod
     def empty(count: int) -> Histories:
-        """The histories of ``count`` trails that have not begun."""
+        """Create the histories of ``count`` trails of length zero."""
         return Histories(np.zeros((0, count), dtype=np.int64))
 
     def take(self, trails: IntArray | slice) -> Histories:

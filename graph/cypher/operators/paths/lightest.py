@@ -1,7 +1,7 @@
-"""The paths of the smallest total weight for one row: ``*WSHORTEST`` and ``*ALLSHORTEST``.
+"""Finds weighted shortest paths for one input row: ``*WSHORTEST`` and ``*ALLSHORTEST``.
 
-The searches are those of ``graph/traversal``. This module adds what Cypher has beyond them: the
-weight of a path's first node, totals that are integers, and tests that read the path so far.
+The search algorithms are in ``graph/traversal``. This module adds Cypher's own features: the weight
+of a path's first node, integer totals, and predicates that read the path so far.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["LightestSearch"]
 
 _BLOCK_ROWS = 8192
-# The work of a search by SciPy, for each node and entry of a subgraph.
+# The estimated work of SciPy's Dijkstra search, per node and adjacency entry of a subgraph.
 _DIJKSTRA_WORK = 20
 # Below a LIMIT, the cost radii of the first searches, in multiples of the heaviest first step.
 _RADII = (8, 32)
@@ -58,7 +58,7 @@ class LightestSearch:
         """The lightest paths from the origin to ``target``, or to all other nodes.
 
         Raises:
-            CypherTypeError, CypherArgumentError: a step weighs no number, or a negative one.
+            CypherTypeError, CypherArgumentError: a weight is not a number, or is negative.
         """
         if target == origin:
             return
@@ -83,7 +83,10 @@ class LightestSearch:
             yield self._with_totals(FoundPaths.of_walks(walks), costs, steps)
 
     def _nearest_first(self, origin: int) -> Iterator[FoundPaths]:
-        """The paths to all nodes, by searches within a growing radius, which a LIMIT may end."""
+        """Yield the paths to all nodes, lightest first.
+
+        The search is repeated with a growing cost radius, so that a LIMIT can stop it early.
+        """
         step = max(self._network.weighted(origin)[2], default=0.0)
         radii = [n * step for n in _RADII if n * step < self._cost_max]
         for done, radius in pairwise([-1.0, *radii, self._cost_max]):
@@ -100,7 +103,7 @@ class LightestSearch:
             yield Walks(np.array([path.nodes]), np.array([path.relationships])), np.array([cost])
 
     def tree(self, origin: int, target: int | None, *, ties: bool) -> tuple[SearchTree, IntArray]:
-        """A tree of lightest paths, and the places of the wanted ends in it, the lightest first."""
+        """Return a shortest-path tree, and the indexes of its wanted end nodes, lightest first."""
         targets = None if target is None else np.array([target])
         if self._needs_rounds:
             tree, places = self._by_length(origin, targets, ties)
@@ -158,7 +161,7 @@ class LightestSearch:
         return self._with_totals(paths, tree.costs.take(places[skip:]), steps)
 
     def _with_totals(self, paths: FoundPaths, costs: FloatArray, steps: Edges) -> FoundPaths:
-        """Add the totals, which are integers if the weights of the paths' ``steps`` are."""
+        """Attach each path's total weight. Totals are integers if all weights of ``steps`` are."""
         here, ids, there = steps
         backwards = self._network.backwards
         added, is_integral = self._first_weights(paths.lasts if backwards else paths.firsts)

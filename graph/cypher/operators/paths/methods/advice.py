@@ -1,4 +1,4 @@
-"""What a statement is told if it reaches its timeout or its memory limit while it lists paths."""
+"""The advice that is added to a timeout or memory error during the enumeration of paths."""
 
 from __future__ import annotations
 

@@ -189,7 +189,7 @@ class PathMethodOperator(Operator):
         return self.listed(execution, group)
 
     def listed(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
-        """The output for some rows, by the expansion that this operator replaces."""
+        """Compute the output for a chunk by enumerating its paths with the ordinary expansion."""
         return self._matches(
             execution, self.parts.listing.stream(replace(execution, argument=chunk))
         )
@@ -212,7 +212,7 @@ class PathMethodOperator(Operator):
         return None
 
     def first_paths(self, execution: Execution, chunk: Chunk) -> Generator[Chunk, None, bool]:
-        """List a few paths, which may satisfy a LIMIT. Returns whether they were all."""
+        """Yield the first few paths, which may satisfy a LIMIT. Return True if no more exist."""
         listing = self.parts.listing
         if not isinstance(listing, VariableExpandOperator):
             return False

@@ -32,7 +32,8 @@ __all__ = ["BestPathsOperator"]
 # Two costs may differ by the fraction ``_ROUNDING`` through rounding alone. Up to
 # ``_NEAR_TIES_MAX`` extra paths are output whose costs are that close to the last wanted path's.
 _ROUNDING, _NEAR_TIES_MAX = 1e-12, 64
-# The hop limits with which shortest paths are searched before all reachable nodes are read.
+# The hop limits of the first searches for shortest paths. Only if these find too few paths is the
+# whole reachable subgraph read.
 _LENGTHS = (2, 8, 64)
 # Before it reads the whole graph, a search for cheapest paths tries the cost limits ``_RADII``, in
 # multiples of the mean weight. That mean is estimated from ``_SAMPLED_WEIGHTS`` weights.
@@ -55,7 +56,7 @@ class _Wanted(NamedTuple):
 
 
 class BestPathsOperator(PathMethodOperator):
-    """Input rows with their best paths."""
+    """Joins input rows with their best paths by length or cost, for ORDER BY with LIMIT."""
 
     __slots__ = ("accepts", "count", "page_size", "plan")
 
@@ -75,7 +76,8 @@ class BestPathsOperator(PathMethodOperator):
         if self.plan.partner is not None:
             chunk = rows_with_nodes(execution, chunk, [self.plan.partner[0].name])
             return self.by_groups(execution, chunk, np.arange(chunk.length), self._best_of_pairs)
-        # SKIP has no part in this choice, so that pages of one size normally share their order.
+        # Choose the algorithm by LIMIT alone, ignoring SKIP, so that all pages of the same size
+        # normally see the paths in the same order.
         size = None if self.page_size is None else self.page_size.value(execution.context)
         if type(size) is int and size >= _LARGE_PAGE:
             listed = self.listed_if_few(execution, chunk, _LISTED_PER_RANKED * size)
@@ -160,7 +162,7 @@ class BestPathsOperator(PathMethodOperator):
         fold: Fold,
         wanted: _Wanted,
     ) -> list[RankedPath]:
-        """At least the wanted number of accepted paths, if there are that many."""
+        """Generate paths best first, until enough have passed ``accepts`` or none are left."""
         count, cost_max, ties = wanted
         order = CheapestFirst(cost_max)
         ranked = order.search(paths, _as_costs(fold, descending=self.plan.descending))
@@ -195,9 +197,10 @@ class BestPathsOperator(PathMethodOperator):
 
 
 def _after_length(fold: Fold, paths: PathSet) -> Fold:
-    """A sum that orders paths by their length, and then by ``fold``.
+    """Combine the sort keys (length, ``fold``) into a single sum along the path.
 
-    Each step costs more than the greatest difference between two values of the fold.
+    Each hop gets an extra cost that exceeds any possible difference in ``fold``, so length
+    dominates.
     """
     operands = [each.astype(np.float64) for each in fold.operands]
     uses = (paths.maximum or inf) if paths.unique == "nothing" else 1

@@ -33,9 +33,10 @@ _SEARCHES_MAX, _DISTANCES_MAX = 256, 1 << 22
 
 @dataclass(frozen=True, slots=True)
 class Goal:
-    """Where the paths from the column ``source`` must end.
+    """Describes where the paths from the column ``source`` must end, so that they can be pruned.
 
-    That is at the column ``target``, or at a node for which ``end_test`` is 1, or anywhere.
+    They end at the node in column ``target``, or at a node for which ``end_test`` is 1. If both are
+    None, they may end anywhere.
     """
 
     source: str
@@ -63,9 +64,14 @@ class Corridor:
     """Decides which partial paths of a chunk's rows may still become a match."""
 
     def __init__(self, execution: Execution, chunk: Chunk, steps: Steps, goal: Goal) -> None:
-        """Raises ``MustListError`` if nothing could be pruned. Expressions may raise, too."""
+        """Compute the distances to the goal.
+
+        Raises ``MustListError`` if nothing could be pruned. Errors from evaluating expressions
+        propagate, too.
+        """
         budget, self._maximum = execution.budget, steps.maximum
-        if chunk.length > 1:  # ignore conditions that differ between rows, so as to serve them all
+        # The corridor is shared by all rows, so ignore the conditions that differ between rows.
+        if chunk.length > 1:
             is_shared = steps.test is None or not steps.test.columns
             steps = replace(steps, distinct_from=(), test=steps.test if is_shared else None)
         starts = _nodes_in(chunk, goal.source)
@@ -95,7 +101,10 @@ class Corridor:
         self._costs = _costs(row, subgraph, goal, np.concatenate(ends))
 
     def allows(self, rows: IntArray, nodes: IntArray, trails: Histories) -> BoolArray:
-        """Which paths may go on. They belong to ``rows``, and have come to ``nodes``."""
+        """Return a mask of the partial paths that can still reach their goal.
+
+        Path ``i`` belongs to the input row ``rows[i]``, and currently ends at ``nodes[i]``.
+        """
         positions = self._subgraph.positions(nodes)
         hops = self._hops[self._searches.take(rows), positions] + trails.length
         allowed: BoolArray = hops < np.inf if self._maximum is None else hops <= self._maximum
@@ -148,7 +157,7 @@ def _costs(
     weights = row.of_steps(term, subgraph, reverse=goal.reverse).astype(np.float64)
     if (weights < 0).any() or not np.nansum(weights) < EXACT_FLOAT_MAX:
         return None
-    weights = np.fmin(weights, np.inf)  # a path that costs null passes no limit
+    weights = np.fmin(weights, np.inf)  # a null cost fails every limit, so treat it as infinite
     back = replace(subgraph, weights=weights).where(weights < np.inf).transposed()
     rest = least_costs(back, ends, np.zeros(len(ends)), row.execution.budget)
     order = subgraph.relationships.argsort()

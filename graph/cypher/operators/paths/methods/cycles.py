@@ -52,7 +52,7 @@ class OnCycleOperator(Operator):
                 yield from slices(found or chunk, execution.chunk_rows)
 
     def _on_cycles(self, execution: Execution, chunk: Chunk, known: list[_Components]) -> Chunk:
-        """The rows that pass. ``known`` keeps the components of the whole graph between chunks."""
+        """Keep the rows on a cycle. ``known`` caches the whole graph's components across chunks."""
         plan = self.plan
         sources, targets = chunk.columns[plan.source].data, chunk.columns[plan.target].data
         network = self.steps.network(execution, chunk, 0, plan.reverse)
@@ -82,7 +82,7 @@ class _Components:
         self._is_on_cycle[subgraph.targets[subgraph.sources() == subgraph.targets]] = True
 
     def on_one_cycle(self, sources: IntArray, targets: IntArray) -> IntArray:
-        """The places of the pairs of ids that lie on a closed walk."""
+        """Return each ``i`` for which ``sources[i]`` and ``targets[i]`` lie on one closed walk."""
         starts = self.subgraph.positions(sources)
         places = (self._is_on_cycle.take(starts) & (starts >= 0)).nonzero()[0]
         ends = self.subgraph.positions(targets.take(places))

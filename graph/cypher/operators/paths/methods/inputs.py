@@ -19,9 +19,9 @@ _MEMORY_SHARE = 1 / 32
 
 
 def gathered(chunks: Iterator[Chunk], execution: Execution) -> Iterator[Chunk]:
-    """The same rows in larger chunks, unless a LIMIT may need only the first.
+    """Merge input chunks into larger ones, unless a LIMIT may need only the first rows.
 
-    A chunk with lists or maps is handed on at once, because their size is not known.
+    A chunk with lists or maps flushes the buffer at once, because their size is not known.
     """
     waiting: list[Chunk] = []
     size_bytes = 0

@@ -1,4 +1,4 @@
-"""The operator of ``plan.CommonEnds``."""
+"""The ``CommonEnds`` operator, which finds the nodes ``x`` of ``(a)-[*]->(x)<-[*]-(b)``."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _FEW_PATHS = 64
 
 
 class CommonEndsOperator(Operator):
-    """Input rows with each node at which paths from their two sources meet."""
+    """Joins each input row with every node at which paths from its two source nodes meet."""
 
     __slots__ = ("input", "listing", "plan")
 

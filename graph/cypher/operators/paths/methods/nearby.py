@@ -32,14 +32,17 @@ _ROUNDING = 1e-9
 
 @dataclass(frozen=True, slots=True)
 class CostLimit:
-    """The ``cost_limit`` of a ``plan.VariableExpand``."""
+    """A compiled limit on path cost: ``initial`` plus the sum of ``term`` is at most ``bound``."""
 
     term: StepValue
     initial: Compiled
     bound: Compiled
 
     def radius(self, row: RowContext) -> float | None:
-        """An upper bound on the sum of the terms; None unless the constants are plain numbers."""
+        """Return the most that the hops of a path may cost in total, with a margin for rounding.
+
+        Returns None unless ``initial`` and ``bound`` are numbers that floats can hold exactly.
+        """
         initial, bound = (each.value(row.execution.context) for each in (self.initial, self.bound))
         if not all(type(n) in (int, float) and abs(n) < EXACT_FLOAT_MAX for n in (initial, bound)):
             return None
@@ -81,7 +84,10 @@ class Surroundings:
 def surroundings(
     row: RowContext, steps: Steps, term: StepValue, sources: IntArray, *, reverse: bool
 ) -> Surroundings | None:
-    """The surroundings of a single source, if the weighted subgraph exists or is worth building."""
+    """Prepare cost-bounded searches from a single source node.
+
+    Returns None unless the weighted subgraph is cached or is worth building.
+    """
     execution, chunk = row.execution, row.chunk
     if len(sources) != 1 or steps.maximum is not None:
         return None

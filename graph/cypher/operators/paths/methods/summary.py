@@ -1,10 +1,10 @@
-"""The operator of ``plan.PathSummary``.
+"""The ``PathSummary`` operator, which aggregates paths without enumerating them.
 
 Rows can share a pass in three ways, and the operator takes the one with the fewest groups:
 
 * Rows with the same source share its summary.
-* Rows that no later step tells apart are *pooled*: their paths begin together.
-* If the target is given, or nobody reads it, one pass *backwards* serves all sources.
+* Rows that no later step tells apart are *pooled*: one pass starts from all their sources.
+* If the target is bound or unused, one pass *backwards* serves all sources.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class _Sharing(Enum):
 
 
 class PathSummaryOperator(PathMethodOperator):
-    """Input rows with summaries of their paths."""
+    """Joins input rows with aggregates over their paths, such as the count or the minimum cost."""
 
     __slots__ = ("plan",)
 
@@ -163,7 +163,7 @@ class PathSummaryOperator(PathMethodOperator):
         return chain(near, *[self._rows(execution, group, way, paths, each) for each in summaries])
 
     def _decided_nearby(self, execution: Execution, group: Chunk) -> tuple[list[Chunk], Chunk]:
-        """The output for the rows that have a short path, and the other rows."""
+        """Search up to ``_NEAR_HOPS`` hops. Return the output, and the rows without a match."""
         way, sources = _Sharing.BACKWARDS, group.columns[self.parts.expansion.source].data
         paths = self.path_set(execution, group, distinct(sources), _NEAR_HOPS)
         found, is_open = list[Chunk](), np.ones(group.length, dtype=np.bool_)

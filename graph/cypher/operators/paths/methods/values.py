@@ -58,9 +58,9 @@ class Attempt:
 
 @dataclass(frozen=True, slots=True)
 class RowContext:
-    """Evaluates numbers with the variables of a chunk's first row.
+    """Evaluates numeric expressions for many nodes or hops, using a chunk's first row as context.
 
-    Its methods raise ``MustListError`` for NaN, and for a value that is no number or null.
+    Its methods raise ``MustListError`` for NaN, and for a value that is neither a number nor null.
     """
 
     execution: Execution
