@@ -1,8 +1,8 @@
-"""Reads the flags of ``rayft`` about authentication.
+"""Parses the authentication flags of ``rayft``.
 
-A password never stands on a command line, where everybody on the machine can read it: the first
-administrator's comes from a file, or from a variable that images of Neo4j or Memgraph know. It is
-hashed here, and only the hash is passed on.
+Passwords are never passed on the command line, which every user of the machine can read. The first
+administrator's password comes from a file, or from the environment variables that the container
+images of Neo4j and Memgraph use. It is hashed here, and only the hash is passed on.
 """
 
 from __future__ import annotations

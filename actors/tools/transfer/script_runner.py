@@ -1,11 +1,12 @@
 """Runs Cypher scripts on a cluster, each statement once, even if the run is interrupted.
 
-Several statements share one transaction. The transaction also notes in a node ``:RayftImport`` how
-many statements of the script are done, and a digest of them. So a script may be corrected where it
-failed, and then goes on from there. A statement that cannot be in such a transaction, such as a
-change of the schema, runs alone, with a transaction id that keeps it from being done twice. A
-statement that commits in batches can have no such id, so it is never sent again without its user's
-command.
+Several statements share one transaction. That transaction also updates a ``:RayftImport`` node with
+the number of completed statements and a digest of their text. So the user can correct a script at
+the failed statement, and resume from there.
+
+A statement that cannot share a transaction, such as a schema change, runs alone with an idempotency
+key. A statement that commits in batches cannot have such a key, so it is never retried
+automatically.
 """
 
 from __future__ import annotations
@@ -54,7 +55,10 @@ _DONE_BEFORE: Final = re.compile("AlreadyExists|DropFailed|NotFound")
 
 
 def check_script(path: Path, encoding: str, statements_max: int | None = None) -> None:
-    """Raise ``FileProblem`` if one of the first statements, or of all, cannot be parsed."""
+    """Parse a script, or its first ``statements_max`` statements.
+
+    Raises ``FileProblem`` on errors.
+    """
     for statement in islice(_statements(TextFile(path, encoding)), statements_max):
         if statement.is_command:
             _check_command(path, statement)

@@ -63,7 +63,7 @@ def import_tables(
     Args:
         append: rows without a key are new, even if the graph has equal entities.
         tracks_ids: see ``Importer.run``.
-        progress: is told the number of rows of each batch that is done.
+        progress: called with the row count of each batch.
 
     Raises:
         FileProblem: a mapping does not fit its table or the graph; no row was written.
@@ -94,12 +94,15 @@ def _stopped(report: ImportReport, error: Exception) -> str:
 def sources_of(
     tables: Sequence[MappedTable], others: Sequence[ImportInput] = ()
 ) -> list[ImportInput]:
-    """Order the sources so that references create only the nodes that no table has."""
+    """List an import's inputs, with the nodes that references create placed last.
+
+    That way, a reference creates a node only if no table contains it.
+    """
     return [*tables, *others, _ImpliedNodes(tables)] if tables else [*others]
 
 
 def unique_keys(database: ImportTarget) -> list[Key]:
-    """The keys of nodes that the graph has constraints for."""
+    """Return the (label, properties) of each uniqueness constraint on nodes."""
     constraints = read_constraints(database)
     return [(one.owner, one.properties) for one in constraints if one.of_nodes and one.is_unique]
 

@@ -1,7 +1,7 @@
-"""Text files as people save them: any byte-order mark, UTF-16, packed with gzip.
+"""Opens text files, detecting byte order marks, UTF-16 and gzip compression.
 
-A file is scanned before anything is imported from it. So a wrong encoding is found while there is
-nothing to undo, with its line and the encoding that the file may have.
+Each file is scanned completely before the import starts. So a wrong encoding is reported before
+anything is written, with the line number and a suggested encoding.
 """
 
 from __future__ import annotations

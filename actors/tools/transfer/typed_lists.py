@@ -1,4 +1,4 @@
-"""Lists, byte arrays, vectors and nested values as the text of one cell."""
+"""Formats lists, byte arrays, vectors and nested values as the text of a single cell."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def json_form(value: Any) -> Any:
 
 
 def json_notes(types: Iterable[str]) -> list[str]:
-    """Notes for the user of an export that has written values of these types as cells."""
+    """Return a note for the user if an export has written nested values as JSON text."""
     note = (
         "maps and nested lists were written as JSON text, with the type json. rayft import "
         "restores them in a database with the option nestedProperties. Neo4j cannot store them"
@@ -66,7 +66,7 @@ def json_notes(types: Iterable[str]) -> list[str]:
 
 
 def list_text(value: Any, raw: bool) -> tuple[str, bool]:
-    """Format a value for one cell, and say whether a backslash had to escape anything."""
+    """Format a value as the text of one cell. Returns (text, whether it has backslash escapes)."""
     if isinstance(value, (list, dict)) and type_of(value) == JSON:
         return json.dumps(json_form(value), ensure_ascii=False), False
     texts = member_texts(value)

@@ -1,9 +1,10 @@
-"""Property values as typed text, for files that know only text.
+"""Formats and parses property values as text, for file formats without types.
 
 Types have the names that ``neo4j-admin database import`` knows: ``long``, ``double``, ``date``,
-``string[]`` and so on. Four are ours, for values that it cannot import: ``uuid``, ``vector``,
-``any[]`` for a list of byte arrays or vectors, and ``json`` for a nested value. Within that, what
-JSON lacks is an object such as ``{"$type": "date", "$value": "2024-02-29"}``.
+``string[]`` and so on. Rayft adds four types that ``neo4j-admin`` lacks: ``uuid``, ``vector``,
+``any[]`` for a list of byte arrays or vectors, and ``json`` for a nested value. Inside a ``json``
+value, a type that JSON lacks is written as an object such as ``{"$type": "date", "$value":
+"2024-02-29"}``.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ PAIRS: Final = "map"
 
 
 def type_of(value: Any) -> str:
-    """The type of a property value, such as ``long`` or ``date[]``; ``[]`` of an empty list."""
+    """The type of a property value, such as ``long`` or ``date[]``; ``[]`` for an empty list."""
     if isinstance(value, (bytes, bytearray)):
         return "byte[]"
     if is_driver_vector(value) or type(value) is NumberVector:
@@ -320,7 +321,7 @@ def parse_scalar(text: str, name: str, reading: TextConventions) -> Any:
 
 
 def parse_list(texts: Sequence[Any], name: str, reading: TextConventions) -> Any:
-    """A list, a byte array (``byte[]``) or a vector, from the texts of its members."""
+    """Parse the texts of members into a list, a byte array (``byte[]``) or a vector."""
     base, _, options = name.partition("{")
     if base == "vector":
         kind = options.removeprefix("type:").removesuffix("}") or "FLOAT"

@@ -1,4 +1,4 @@
-"""Lists, forgets or undoes interrupted imports, by their records in the graph."""
+"""Lists, forgets or undoes interrupted imports, using their ``:RayftImport`` progress records."""
 
 from __future__ import annotations
 
@@ -48,18 +48,18 @@ class Undone:
     """The counts of the changes that ``undo_all`` has undone, and of those that it could not."""
 
     nodes: int = 0
-    updated: int = 0  # nodes and relationships that were there before, and stay as they are now
+    updated: int = 0  # the number of changes to existing entities, which are not undone
     # The number of committed statements of each script, which cannot be undone.
     scripts: dict[str, int] = field(default_factory=dict)
 
 
 def unfinished(cluster: ImportTarget) -> dict[str, str]:
-    """The files of each interrupted import, by the import's name."""
+    """Map the name of each interrupted import to a description of its files."""
     return {name: files for name, files, _ in cluster.run(_OTHERS, {})}
 
 
 def id_at_start(cluster: ImportTarget, name: str) -> int:
-    """The id of an import's first record. All nodes that the import has made have greater ones."""
+    """The node id of an import's first progress record. All imported nodes have higher ids."""
     return int(cluster.run(_START, {"import": name})[0][0])
 
 

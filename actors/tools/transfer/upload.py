@@ -65,7 +65,7 @@ def _answer(given: IO[bytes]) -> None:
     login = msgspec.json.decode(given.readline(), type=_UploadLogin)
     request = msgspec.json.decode(given.readline(), type=_UploadRequest)
     os.mkdir("files")
-    os.chdir("files")  # so that messages name the files as their user does
+    os.chdir("files")  # so that messages show the plain names of the uploaded files
     for file in request.files:
         with open(file.name, "xb") as stored:
             if stored.write(given.read(file.size)) < file.size:
@@ -92,7 +92,7 @@ def _answer(given: IO[bytes]) -> None:
 
 
 def _options(text: str) -> tuple[MappingOptions, bool]:
-    """The options that flags give, and whether ``--append`` is among them."""
+    """Parse a string of import flags. Returns (options, whether ``--append`` is set)."""
     words = shlex.split(text)
     rest, flags = (word for word in words if word not in _SWITCHES), []
     for word in rest:
@@ -132,7 +132,7 @@ def _label(mapped: MappedTable) -> str:
 
 
 def _relationships(mapped: MappedTable) -> Iterator[tuple[str, str, str]]:
-    """The start, type and end of each kind of relationship that a table gives."""
+    """Yield (start label, type, end label) for each kind of relationship that a table creates."""
     mapping = mapped.mapping
     if mapping.ends:
         start, end = (one.label or one.space or "any node" for one in mapping.ends)

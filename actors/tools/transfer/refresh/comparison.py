@@ -77,7 +77,10 @@ class TableComparison:
         self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
     def run(self, *, tracks_ids: bool) -> Difference:
-        """Read the tables once. ``Importer.run`` describes ``tracks_ids``."""
+        """Compare the tables with the graph in one pass.
+
+        ``Importer.run`` explains ``tracks_ids``.
+        """
         with IdTable() as table:
             nodes = chain.from_iterable(source.nodes() for source in sources_of(self._tables))
             ids = self._compare_nodes(distinct_nodes(nodes, table) if tracks_ids else nodes)
@@ -98,7 +101,7 @@ class TableComparison:
                 yield batch
 
     def _compare_nodes(self, batches: Iterable[Batch]) -> IntArray:
-        """Return the id of each row's node."""
+        """Compare the node rows with the graph, and return the node id of each row."""
         nodes = self._nodes
         numbers: dict[tuple[str, ...], list[IntArray]] = {
             table.mapping.labels: [] for table in self._tables if table.mapping.labels
@@ -236,7 +239,11 @@ class TableComparison:
         return ids
 
     def _keys_to_write(self, identity: NodeIdentity) -> tuple[dict[str, int], IntArray]:
-        """Return {key: id} of added and changed nodes, and the ids whose stored key is outdated."""
+        """Compute how the refresh changes lookups by the key ``identity``.
+
+        Returns {key: id} for the nodes that it adds or changes, and the ids of the nodes that must
+        no longer be found by their stored key.
+        """
         written: dict[str, int] = {}
         outdated = [self._difference.deleted(of_nodes=True)]
         if changes := self._nodes.changes.get(identity.label):

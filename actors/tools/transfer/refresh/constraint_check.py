@@ -1,7 +1,7 @@
 """Checks a ``Difference`` against the graph's constraints, before anything is written.
 
-A constraint must hold for the graph as it will be, and also after each write on the way there. So
-the check also finds the unique values that pass from one entity to another (``Handovers``).
+A constraint must hold in the final graph, and also after each intermediate write. So the check also
+finds the unique values that move from one entity to another (``Handovers``).
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ __all__ = ["check_constraints"]
 def check_constraints(
     database: ImportTarget, difference: Difference, mappings: Sequence[TableMapping]
 ) -> None:
-    """Fill in the ``violations`` and the handovers of a difference."""
+    """Check the constraints, and record violations and ``Handovers`` in ``difference``."""
     for constraint in checkable_constraints(database):
         if not _is_only_key(constraint, difference, mappings):
             _ConstraintCheck(database, difference, constraint).run()
@@ -48,13 +48,13 @@ def _is_only_key(
 
 
 def _changed(rows: RefreshRows, properties: Sequence[str]) -> np.ndarray:
-    """Which rows overwrite one of the properties."""
+    """Return a mask of the rows that overwrite any of ``properties``."""
     masks = [rows.differs[name] for name in properties if name in rows.differs]
     return np.asarray(np.any([np.zeros(len(rows.ids), np.bool_), *masks], axis=0))
 
 
 class _ConstraintCheck:
-    """The check of one constraint."""
+    """Checks a ``Difference`` against one constraint."""
 
     def __init__(
         self, database: ImportTarget, difference: Difference, constraint: Constraint
@@ -80,7 +80,7 @@ class _ConstraintCheck:
             difference.violations += map(constraint.duplicate, self._duplicates(values, leaving))
 
     def _future_values(self) -> dict[int, list[Any]]:
-        """The constrained values after the refresh, for each entity that gets or changes them."""
+        """Map the id of each affected entity to its constrained values after the refresh."""
         constraint, values = self._constraint, dict[int, list[Any]]()
         properties, stored = constraint.properties, self._affected_ids()
         for some, page in read_pages(
@@ -102,7 +102,7 @@ class _ConstraintCheck:
         return values
 
     def _affected_ids(self) -> IntArray:
-        """The stored entities that gain the constraint's label, or have it and get other values."""
+        """The ids of stored entities that gain the label, or whose constrained values change."""
         constraint = self._constraint
         ids = joined_ids([rows.ids[_changed(rows, constraint.properties)] for rows in self._groups])
         if len(ids):  # a node may have labels that the input does not name

@@ -1,4 +1,4 @@
-"""The difference between tables and the graph, as a value, and the counts that follow from it."""
+"""``Difference``: the changes that a refresh must make to the graph, and their counts."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NEW: Final = 2**62
 
 @dataclass(slots=True)
 class RefreshRows:
-    """New or changed input rows that share their labels or type, and their columns."""
+    """A group of new or changed input rows with the same labels (or type) and the same columns."""
 
     names: tuple[str, ...]
     # The id of the entity that each row changes. New entities have provisional ids from ``NEW`` on.
@@ -50,7 +50,7 @@ class RefreshChanges:
     stored_count: int = 0  # the number of stored entities that the input is compared with
     rows: list[RefreshRows] = field(default_factory=list)
     removed: IntArray = field(default_factory=lambda: np.arange(0))
-    # Nodes that get other labels, or another value of a foreign key.
+    # The ids of nodes whose labels or stored foreign key values change.
     also_changed: IntArray = field(default_factory=lambda: np.arange(0))
 
     def summary(self) -> RefreshSummary:
@@ -65,8 +65,10 @@ class Handovers:
     """The writes that must come first, because other entities take over unique values."""
 
     deleted: set[int] = field(default_factory=set)
-    unlabelled: dict[str, set[int]] = field(default_factory=lambda: defaultdict(set))  # by label
-    # Pairs of entities that stay, and must be updated in one write, as when they swap values.
+    # The ids of the nodes that must lose a label first, keyed by that label.
+    unlabelled: dict[str, set[int]] = field(default_factory=lambda: defaultdict(set))
+    # Pairs of entities that must be updated in the same write, because a unique value moves from
+    # one to the other, as in a swap.
     exchanges: list[tuple[int, int]] = field(default_factory=list)
 
 
@@ -74,14 +76,15 @@ class Handovers:
 class Difference:
     """The writes that a refresh must make, and the rows that it cannot use."""
 
-    labels: dict[str, RefreshChanges] = field(default_factory=dict)  # by the rows' first label
+    # Keyed by the rows' first label.
+    labels: dict[str, RefreshChanges] = field(default_factory=dict)
     types: dict[str, RefreshChanges] = field(default_factory=dict)
     # For each label, the ids of the existing nodes that gain it.
     gained_labels: dict[str, IntArray] = field(default_factory=dict)
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
     # The foreign keys that nodes keep as properties.
     foreign_keys: list[RefreshRows] = field(default_factory=list)
-    keeps_nodes: bool = False  # whether a node without a row only loses its label
+    keeps_nodes: bool = False  # whether a node missing from the input only loses its label
     # Relationships outside the scope of the input, which are deleted along with their nodes.
     detached: IntArray = field(default_factory=lambda: np.arange(0))
     skipped: int = 0
@@ -95,12 +98,12 @@ class Difference:
         return self.node_handovers if of_nodes else self.relationship_handovers
 
     def rows(self, *, of_nodes: bool) -> list[RefreshRows]:
-        """All rows that add or change nodes, or relationships."""
+        """Return the added and changed rows of all labels (``of_nodes``) or of all types."""
         named = self.labels if of_nodes else self.types
         return [rows for changes in named.values() for rows in changes.rows]
 
     def deleted(self, *, of_nodes: bool) -> IntArray:
-        """The ids of all nodes, or relationships, that the graph will no longer have."""
+        """Return the ids of the nodes (``of_nodes``) or relationships that the refresh deletes."""
         if of_nodes:
             return np.arange(0) if self.keeps_nodes else self.removed_nodes
         return joined_ids([self.removed_relationships, self.detached])

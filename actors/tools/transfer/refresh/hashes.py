@@ -1,7 +1,7 @@
 """Hashes of cells and rows, by which a refresh compares its input with the graph.
 
-Values have the same 64 bits if they would be stored alike, whatever kind of vector holds them: 1
-differs from 1.0, and NaN equals NaN. The hashes are seeded anew in each process.
+Values have the same 64-bit hash if they would be stored identically, whatever kind of vector holds
+them: 1 differs from 1.0, and NaN equals NaN. The hashes are seeded anew in each process.
 """
 
 from __future__ import annotations
@@ -82,7 +82,11 @@ class RowIndex:
         self._places[tied] = places[np.lexsort((places, self._hashes[tied]))]
 
     def claim(self, hashes: IntArray, claimed: BoolArray) -> IntArray:
-        """Find for each hash a stored row that is not ``claimed``, and mark it; -1 for none."""
+        """Match each hash to a stored row that is not yet ``claimed``, and mark that row as
+        claimed.
+
+        Returns the index of the stored row for each hash, or -1 if there is none.
+        """
         found, last = np.full(len(hashes), -1, np.int64), len(self._hashes) - 1
         rows = np.argsort(hashes)
         if not np.diff(hashes[rows]).all():

@@ -1,7 +1,7 @@
-"""Matches the rows of a refresh with the stored entities: all nodes, or all relationships.
+"""Matches the input rows of a refresh to stored nodes or relationships.
 
-Each batch first claims the entities that equal its rows, and only the other rows are kept. When all
-batches were seen, these are paired with the unclaimed entities (``pairing.py``).
+First, each row claims a stored entity that is exactly equal to it, and only the rows without one
+stay in memory. After the last batch, those are paired with the unclaimed entities (``pairing.py``).
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class _MatchShape(NamedTuple):
 
 
 class Matcher:
-    """Sees each batch once, and fills ``changes`` with the rows that add or change something.
+    """Matches batches to stored entities, and collects new and changed rows in ``changes``.
 
     With ``adopts_nodes``, a row without a match under its first label may match a node that has the
     same key and one of the row's other labels. ``implied`` has (first label, other label) pairs in
@@ -89,7 +89,7 @@ class Matcher:
         self.row_count += len(batch)
 
     def add_found(self, batch: Batch, found: IntArray) -> None:
-        """Take a batch of one label whose nodes were looked up; ``found`` is -1 for new ones."""
+        """Add a single-label batch whose node ids were already looked up (``found``; -1 if new)."""
         ids = np.where(found < 0, NEW + self.row_count + np.arange(len(batch)), found)
         rows = RefreshRows(tuple(batch.names[0]), ids, (), _as_stored(batch))
         columns = [name for name in rows.properties if name not in (batch.match_by or ())]
@@ -171,7 +171,7 @@ class Matcher:
 
 
 def _as_stored(batch: Batch) -> dict[str, Vector]:
-    """A batch's columns with the values that the graph would store for them."""
+    """Return a batch's property columns, converted to the values that the graph would store."""
     objects = {name: v for name, v in batch.properties.items() if v.kind is Kind.OBJECT}
     checked = WriteSet(allows_nested=True)
     try:

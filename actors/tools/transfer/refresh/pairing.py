@@ -31,9 +31,11 @@ def identities(ends: Sequence[IntArray], key: Sequence[Vector]) -> list[Hashable
 def paired(
     new: Sequence[Hashable], new_cells: IntArray, old: Sequence[Hashable], old_cells: IntArray
 ) -> IntArray:
-    """For each new row the number of the old row that it changes, or -1.
+    """Pair input rows with stored entities of the same identity.
 
-    Each side has its rows' identities, and a matrix with the hashes of their cells.
+    ``new`` and ``old`` hold the identities of the two sides, and ``new_cells`` and ``old_cells``
+    the hashes of their values. Returns each input row's index into ``old``, or -1 if it has no
+    partner.
     """
     rows: dict[Hashable, list[int]] = defaultdict(list)
     candidates: dict[Hashable, list[int]] = defaultdict(list)

@@ -1,4 +1,4 @@
-"""A refresh from its tables to its summary: compare, check the guards, and write."""
+"""Runs a refresh: compares tables with the graph, applies the safety checks, and writes."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class RefreshOptions:
     # The largest fraction of a label or type that may be removed.
     max_removed: float = REMOVED_FRACTION_MAX
     skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
-    keep_nodes: bool = False  # a node without a row only loses its label
+    keep_nodes: bool = False  # a node missing from the input only loses its label
     has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
 
     def validate(self) -> None:

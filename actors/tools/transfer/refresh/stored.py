@@ -1,4 +1,4 @@
-"""Reads the nodes of a label, or the relationships of a type, by columns and in pages."""
+"""Reads the stored nodes of a label, or relationships of a type, in columnar pages."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def check_readable(
 def read_pages(
     database: ImportTarget, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
 ) -> Iterator[tuple[slice, list[Vector]]]:
-    """Yield consecutive ranges of ``ids``, each with a column of values for every key."""
+    """Read the properties ``keys`` of entities in pages. Yields (slice of ``ids``, columns)."""
     if not keys:
         yield slice(0, len(ids)), []
         return

@@ -1,9 +1,11 @@
 """Writes a ``Difference`` to the graph, in batches, with deletions last.
 
-Only an entity whose unique value another one takes over is deleted earlier, before the updates.
+The exception is an entity whose unique value moves to another one. It is deleted before the
+updates.
 
-Each batch has an idempotency key. No progress is recorded in the graph, where triggers and the
-change stream would see it: a refresh that was cut off finds a smaller difference the next time.
+Each batch has an idempotency key. Progress is not recorded in the graph, because triggers and the
+change stream would see it. After an interruption, the next refresh simply finds a smaller
+difference.
 """
 
 from __future__ import annotations
@@ -121,7 +123,7 @@ class DifferenceWriter:
 
 
 def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:
-    """The ids in some pairs, and the number of each one's connected component."""
+    """Find the connected components of a list of id pairs. Returns (ids, component of each id)."""
     if not pairs:
         return np.arange(0), np.arange(0)
     from scipy.sparse import coo_array, csgraph

@@ -1,4 +1,4 @@
-"""The address of a source, such as ``postgresql://ada@host/shop``, with its secrets kept apart.
+"""Parses source URLs, such as ``postgresql://ada@host/shop``, and hides their secrets.
 
 ``str(address)`` has no secret, and is the only form that messages, mapping files and the records
 of an import may contain. Errors of libraries pass through ``reading``, which removes secrets.
@@ -104,7 +104,7 @@ class SourceAddress:
 
     @property
     def has_files(self) -> bool:
-        """Whether this is a file or folder, and no database or catalog."""
+        """Whether the address names a file or folder, as opposed to a database or catalog."""
         return self.scheme in ("s3", "https", "http")
 
     @property

@@ -1,4 +1,4 @@
-"""Converts the cells of a source's column to property values: exactly, or with a note.
+"""Converts cells from external sources to property values, and reports inexact conversions.
 
 Databases send decimals, dates, arrays and JSON as text, because Arrow's types cannot hold all their
 values. Arrow parses an ordinary batch at once (``packed``). Only a batch with a special value, such
@@ -76,7 +76,7 @@ class CellReader:
         return array
 
     def cells(self, array: Any, *, keeps_text: bool) -> Sequence[Any]:
-        """The values of a batch. With ``keeps_text``, text stays as the source has written it."""
+        """Convert an Arrow array to property values. With ``keeps_text``, text is not parsed."""
         arrow, kind = needed("pyarrow"), self._kind
         if arrow.types.is_decimal(array.type):
             array, kind = array.cast(arrow.string()), SourceType(DECIMAL)

@@ -1,7 +1,7 @@
-"""Copies of files from S3 and the web in a temporary folder, where the usual readers take them.
+"""Downloads files from S3 and the web to a temporary folder, for the ordinary file readers.
 
-A folder of S3 first becomes a tree of empty files. So the rules for local folders decide what it
-holds, and only the files that an import opens are downloaded.
+An S3 folder is first mirrored as a tree of empty placeholder files. So the rules for local folders
+decide which files to import, and only those are downloaded.
 """
 
 from __future__ import annotations
@@ -42,7 +42,9 @@ class Downloads:
         self._pending: set[Path] = set()
 
     def shown(self, text: str) -> str:
-        """Replace the paths of copies in a text by their addresses, without secrets."""
+        """Replace the temporary paths of downloads in a message with their URLs, without
+        secrets.
+        """
         for path, address in self._addresses.items():
             text = text.replace(path, address)
         return text

@@ -29,8 +29,8 @@ __all__ = ["ExternalSources"]
 class ExternalSources:
     """Opens databases, lake tables and remote files. Leaving its ``with`` block deletes the copies.
 
-    Only clients make one. An upload to a server gets none, because the metadata of a lake table can
-    name any file or URL. Methods raise ``FileProblem``.
+    This class is used only on clients. It is not available for uploads to a server, because the
+    metadata of a lake table can name any file or URL. Methods raise ``FileProblem``.
     """
 
     def __init__(self, login: SourceLogin) -> None:
@@ -54,11 +54,14 @@ class ExternalSources:
         return self._spool.digest.hexdigest() if self._spool else ""
 
     def shown(self, text: str) -> str:
-        """Replace the paths of downloaded files in a text by their addresses."""
+        """Replace the temporary paths of downloaded files in a message with their URLs."""
         return self._downloads.shown(text) if self._downloads else text
 
     def local_path(self, address: SourceAddress) -> Path:
-        """The local stand-in for a file or folder. ``fetch`` must precede reading a file."""
+        """Return the local path for a remote file or folder.
+
+        Call ``fetch`` before reading a file.
+        """
         self._downloads = self._downloads or Downloads()
         return self._downloads.local_path(address)
 
@@ -81,7 +84,10 @@ class ExternalSources:
     def tables_at(
         self, address: SourceAddress, request: TableRequest, nested: bool
     ) -> tuple[list[Table], list[str]]:
-        """The tables of a database or the one in a catalog, and notes on those left out."""
+        """Read tables from a SQL database, or one table from an Iceberg catalog.
+
+        Returns the tables, and notes about those that were skipped.
+        """
         if not address.is_database:
             table = LakeReader(self._opened_spool(), nested).iceberg_in_catalog(address)
             table.sources = [str(address)]
@@ -94,7 +100,10 @@ class ExternalSources:
                 return sql_tables(connection, address, request, self._opened_spool(), nested)
 
     def lake_table(self, path: Path, nested: bool) -> Table | None:
-        """The table in a folder, or of an Iceberg metadata file; None for any other path."""
+        """Read a Delta Lake or Iceberg table from its folder, or from an Iceberg metadata file.
+
+        Returns None for any other path.
+        """
         is_metadata = (
             ICEBERG_METADATA.fullmatch(path.name) and path.resolve().parent.name == "metadata"
         )

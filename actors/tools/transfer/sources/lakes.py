@@ -24,7 +24,10 @@ _ICEBERG_IO: Final = {"py-io-impl": "pyiceberg.io.fsspec.FsspecFileIO"}
 
 
 class LakeReader:
-    """Copies tables into a spool. Locations are paths or URLs. Methods raise ``FileProblem``."""
+    """Copies Delta Lake and Iceberg tables into a temporary file (``Spool``).
+
+    Locations are paths or URLs. Methods raise ``FileProblem``.
+    """
 
     def __init__(self, spool: Spool, nested: bool) -> None:
         self._spool = spool
@@ -102,7 +105,10 @@ def _iceberg(module: str) -> ModuleType:
 
 
 def current_metadata(folder: Path) -> tuple[Path, list[str]]:
-    """The metadata file for the folder of an Iceberg table, and a note if that is uncertain."""
+    """Find an Iceberg table's newest metadata file.
+
+    Also returns a note if it may be uncommitted.
+    """
     matches = (ICEBERG_METADATA.fullmatch(path.name) for path in (folder / "metadata").iterdir())
     versions = {match[0]: int(match[1]) for match in matches if match}
     highest = max(versions.values())

@@ -72,7 +72,7 @@ ORDER BY table_name, constraint_name, ordinal_position
 
 
 class MysqlConnection:
-    """A ``SqlConnection``. The constructor raises ``FileProblem`` for a wrong address."""
+    """The ``SqlConnection`` for MySQL and MariaDB. An invalid address raises ``FileProblem``."""
 
     def __init__(self, address: SourceAddress) -> None:
         self._arrow = library("pyarrow", "MySQL", _PACKAGES)
@@ -159,7 +159,7 @@ class MysqlConnection:
 
 
 def _encryption(parameters: dict[str, str]) -> dict[str, Any]:
-    """The driver's arguments for ``ssl_mode``, which means what it does in MySQL's own client."""
+    """Translate ``ssl_mode``, as MySQL's own client defines it, to PyMySQL's TLS arguments."""
     default = "VERIFY_CA" if "ssl_ca" in parameters else "PREFERRED"
     mode = parameters.get("ssl_mode", default).upper()
     if mode not in _SSL_MODES:

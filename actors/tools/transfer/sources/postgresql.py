@@ -1,7 +1,8 @@
 """PostgreSQL as a source, through the ADBC driver, which streams a binary COPY into Arrow.
 
-Only types that Arrow holds in full travel as they are. The driver would flatten an array of several
-dimensions, and cannot represent an infinite date, so the server sends such types as text.
+Only types that Arrow represents losslessly are transferred in binary form. The driver would flatten
+an array of several dimensions, and cannot represent an infinite date, so the server sends such
+types as text.
 """
 
 from __future__ import annotations
@@ -96,7 +97,9 @@ FROM pg_type
 
 
 class PostgresConnection:
-    """A ``SqlConnection``. libpq also reads its usual variables and ``~/.pgpass``."""
+    """The ``SqlConnection`` for PostgreSQL. libpq's environment variables and ``~/.pgpass``
+    apply.
+    """
 
     def __init__(self, address: SourceAddress) -> None:
         self._arrow = library("pyarrow", "PostgreSQL", _PACKAGES)
@@ -161,7 +164,9 @@ class PostgresConnection:
 
     @cached_property
     def _types(self) -> dict[int, tuple[str, int, int]]:
-        """Each type's name, the base type of a domain, and the element type of an array."""
+        """Map each type's OID to (name, base type OID of a domain, element type OID of an
+        array).
+        """
         return {oid: (name, base, element) for oid, name, base, element in self._rows(_ALL_TYPES)}
 
     def _column(self, name: str, oid: int) -> SelectedColumn:

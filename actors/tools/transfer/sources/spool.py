@@ -1,7 +1,7 @@
 """Tables that are streamed from their source once, into a compressed temporary file.
 
 An import reads each table several times, and needs the same rows in the same order. The copy also
-keeps the source's snapshot short, and a source that fails does so before the first write.
+keeps the transaction on the source short, and a source that fails does so before the first write.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Spool:
         self._file.close()
 
     def append(self, table: Any) -> range:
-        """Write a table, and return its place in the file."""
+        """Append an Arrow table, and return its byte range in the file."""
         arrow = needed("pyarrow")
         options = arrow.ipc.IpcWriteOptions(compression="lz4", use_threads=False)
         sink, start = arrow.BufferOutputStream(), self._file.tell()
@@ -65,7 +65,10 @@ class Spool:
 
 
 class SpooledTable(Table):
-    """A table with declared types. The constructor reads all ``pieces``, which are Arrow tables."""
+    """A table with declared types, whose rows are stored in a ``Spool``.
+
+    The constructor copies all ``pieces``, which are Arrow tables, into the spool.
+    """
 
     is_declared = True
 

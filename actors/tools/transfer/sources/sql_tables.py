@@ -56,7 +56,8 @@ class TableRequest:
     """The tables and queries to read from a database. By default, all its ordinary tables."""
 
     names: Sequence[str] = ()
-    queries: Mapping[str, str] = field(default_factory=dict)  # by the name of the result
+    # SQL queries, keyed by the table name of their result.
+    queries: Mapping[str, str] = field(default_factory=dict)
     skipped: Sequence[str] = ()  # tables whose rows are not needed
 
 
@@ -111,7 +112,7 @@ def sql_tables(
 
 
 def means_table(wanted: str, name: str, qualified_name: str) -> bool:
-    """Whether ``NAME``, ``SCHEMA.NAME`` or ``SCHEMA.*`` means a table."""
+    """Whether ``wanted`` (``NAME``, ``SCHEMA.NAME`` or ``SCHEMA.*``) matches the given table."""
     whole_schema = f"{qualified_name.partition('.')[0]}.*"
     return wanted.lower() in (name.lower(), qualified_name.lower(), whole_schema.lower())
 

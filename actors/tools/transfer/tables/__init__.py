@@ -1,1 +1,1 @@
-"""Tables of files: CSV and Parquet, whose rows are nodes, relationships, or those of a query."""
+"""Readers and writers of tabular formats, such as CSV and Parquet."""

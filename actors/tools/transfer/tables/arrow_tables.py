@@ -1,7 +1,8 @@
 """Parquet files as tables: one file, or the parts of a data set as Spark and Arrow write them.
 
-A struct gives a map or columns such as ``address.city``, as an object of JSON does. Folders such as
-``year=2024`` give a column, too. The metadata of pandas says what its index and periods were.
+A struct becomes a map, or is flattened into columns such as ``address.city``, like a JSON object.
+Partition folders such as ``year=2024`` add a column. pandas' metadata is used to restore index and
+period columns.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["ParquetTable", "is_part", "parts_in"]
 
-# Where pandas keeps an index without a name: row numbers, not data.
+# Matches the column in which pandas stores an unnamed index, which usually holds only row numbers.
 _PANDAS_INDEX: Final = re.compile(r"__index_level_\d+__")
 _PANDAS_PERIOD: Final = re.compile(r"period\[(.+)\]")
 # How Spark, Arrow, Dask, DuckDB, polars and Ray Data name the files of a data set.
@@ -102,7 +103,7 @@ class ParquetTable(Table):
         )
 
     def _columns(self, batches: list[Any], schema: Any = None) -> Any:
-        """Give each field of a struct a column, unless structs are stored as maps."""
+        """Build an Arrow table from batches, flattening structs unless they are stored as maps."""
         table = self._arrow.Table.from_batches(batches, schema)
         for number, one in enumerate(table.schema):
             if is_of_ray(one.type):
@@ -152,7 +153,10 @@ class ParquetTable(Table):
 
 
 def _with_serials_as_integers(path: Path) -> bytes | None:
-    """A Parquet footer with Kuzu's own type SERIAL changed to INT_64; None if it has no SERIAL."""
+    """Return the file's footer with Kuzu's nonstandard type SERIAL patched to INT_64.
+
+    Returns None if no column has that type.
+    """
     with path.open("rb") as file:
         size = file.seek(0, 2)
         file.seek(max(size - 8, 0))
@@ -172,7 +176,10 @@ def is_part(path: Path) -> bool:
 
 
 def parts_in(folder: Path) -> list[Path]:
-    """The files of a folder that is one Parquet data set; empty for any other folder."""
+    """List the part files of a Parquet data set.
+
+    Returns [] if ``folder`` is not such a data set.
+    """
     found = []
     for path in sorted(folder.iterdir()):
         if path.name.startswith((".", "_")):  # checksums, and _SUCCESS

@@ -37,8 +37,8 @@ def read_blocks(
 ) -> Iterator[TableBlock]:
     """Read the non-empty records of a CSV file with ``width`` columns, in blocks.
 
-    A record with more cells is broken, unless the reader ``cuts`` them off. ``trims`` drops the
-    blanks around cells without quotes.
+    A record with too many cells is reported as broken, or truncated if ``cuts`` is set. ``trims``
+    strips the spaces around unquoted cells.
 
     Raises:
         BadRecord: a quote is never closed.
@@ -53,7 +53,7 @@ def read_blocks(
 
 
 def _irregular_block(records: Records, width: int, cuts: bool) -> TableBlock:
-    """Fill up the records that are too short, and set the broken ones aside."""
+    """Build a block from uneven records: pad short ones, and list invalid ones in ``broken``."""
     lines: list[int] = []
     cells: list[Any] = []
     broken: list[tuple[int, str]] = []

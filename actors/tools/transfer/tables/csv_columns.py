@@ -1,8 +1,8 @@
-"""Columns of CSV and Parquet files: ``name:type``, as ``neo4j-admin database import`` names them.
+"""Parses column headers in the ``name:type`` syntax of ``neo4j-admin``, and converts cells.
 
-``:ID(Person)``, ``:LABEL``, ``:START_ID``, ``:END_ID``, ``:TYPE`` and ``:IGNORE`` say what a column
-is; other types are those of a property. Columns of plain files have no types: ``type_guess.py``
-finds theirs.
+``:ID(Person)``, ``:LABEL``, ``:START_ID``, ``:END_ID``, ``:TYPE`` and ``:IGNORE`` give a column's
+role. Any other suffix is a property type. For columns without a declared type, ``type_guess.py``
+infers one.
 """
 
 from __future__ import annotations
@@ -76,7 +76,7 @@ class ImportColumn:
         return self.type.endswith("[]") or self.type.startswith("vector")
 
     def cleaned(self, cells: Sequence[Any]) -> Sequence[Any]:
-        """Return the cells trimmed as the column asks, with ``None`` for each missing value."""
+        """Trim the cells if ``trimmed`` is set, and replace null markers with ``None``."""
         if isinstance(cells, TypedCells) and cells.vector.kind is not Kind.STRING:
             return cells
         if self.trimmed:
@@ -235,7 +235,7 @@ _DATED: Final = {
 _ISO_DAY: Final = re.compile(r"\d{4}-\d\d-\d\d")
 _HEXADECIMAL: Final = re.compile(r"\d+[eE]\d+")
 _EXACT_FLOAT_MAX: Final = 2**53
-# The same days recur in every block of a table.
+# A cached parser for dates, because the same dates recur throughout a table.
 _parse_recurring: Final = lru_cache(maxsize=50_000)(parse_scalar)
 _NUMBERS: Final[dict[str, tuple[type, Kind]]] = {
     **dict.fromkeys(("int", "long", "short", "byte", "integer"), (int, Kind.INT)),
@@ -252,7 +252,7 @@ def _plain_numbers(
 ) -> Vector | None:
     """Parse a column of plain numbers at once; ``None`` if each cell needs the full parser.
 
-    ``text`` is what ``joined`` makes of the cells.
+    ``text`` is the concatenation of all cells, or None if some are not strings (see ``joined``).
     """
     if name not in _NUMBERS or (reading.decimal == "," and _NUMBERS[name][0] is float):
         return None

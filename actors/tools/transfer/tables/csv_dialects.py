@@ -1,4 +1,4 @@
-r"""How a CSV file protects delimiters and line ends within its cells, and how that is found out.
+r"""CSV dialects, which differ in their quoting and escaping, and their detection.
 
     csv          quotes around a cell, and "" for a quote in it (RFC 4180)
     mysql        quotes around a cell, and \" and \\ in it: MySQL's INTO OUTFILE, Spark
@@ -7,8 +7,8 @@ r"""How a CSV file protects delimiters and line ends within its cells, and how t
     legacy       as csv, but \" and \\ are escapes, too, and nothing else is: Neo4j 3
     apostrophes  as csv, with ' in place of "
 
-There is one reader, that of RFC 4180. For the other dialects, what it would misread is replaced by
-noncharacters, which Unicode reserves for such use, and put back in the cells.
+There is only one parser, for RFC 4180. For the other dialects, characters that it would
+misinterpret are replaced by Unicode noncharacters before parsing, and restored afterwards.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class CsvDialect:
         return cast(IO[str], _Masked(file.open(), self, delimiter))
 
     def swapped(self, text: str) -> str:
-        """Exchange quotes and apostrophes if the dialect has them the other way round."""
+        """Swap double quotes and apostrophes, if this dialect quotes with apostrophes."""
         return text.translate(_SWAPPED) if self.swaps_quotes else text
 
     def blocks(
@@ -163,7 +163,7 @@ def _backslashes(file: TextFile, delimiter: str) -> tuple[set[str], bool]:
 
 
 def _faults(dialect: CsvDialect, file: TextFile, delimiter: str, width: int) -> int:
-    """Count the records that a dialect reads as broken, short, or swallowed by a quote."""
+    """Count the records that are malformed when the file is parsed with ``dialect``."""
     count = 0
     if not dialect.has_quotes:
         with dialect.open(file, delimiter) as lines:

@@ -80,7 +80,10 @@ def _sampled(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
 
 
 def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:
-    """Score a delimiter as (records, width) of the most common record width above one."""
+    """Score a candidate delimiter by how consistently it splits the sample.
+
+    Returns (number of records, cells per record) for the most common width above one.
+    """
     widths = Counter(len(cells) for _, cells in _sampled(sample, delimiter))
     widths.pop(1, None)
     width, count = max(widths.items(), key=lambda item: (item[1], item[0]), default=(0, 0))

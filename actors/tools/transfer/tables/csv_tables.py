@@ -111,7 +111,7 @@ class CsvTable(Table):
         """Yield the records of one file below its header, in blocks."""
         header_line = self._layout.header_line if file is self._files[0] else 0
         header = self.raw_header
-        if trims := is_gremlin_header(header):  # in Neptune's files, only quotes keep blanks
+        if trims := is_gremlin_header(header):  # Neptune's format ignores spaces outside quotes
             header = [cell and cell.strip() for cell in header]
         for block in dialect.blocks(file, self._layout.delimiter, len(header), self._cuts, trims):
             # Drop the header row, which each file of a group may repeat.
@@ -128,7 +128,7 @@ class CsvTable(Table):
 
 
 def _without_frame(block: TableBlock, header_line: int, line_count: int) -> TableBlock:
-    """Drop the rule below the header and the row count that database shells print."""
+    """Drop the line of dashes below the header, and the row count, that SQL shells print."""
     count = len(block.lines)
     kept = [True] * count
     for row in {0, count - 1} if count else ():
@@ -140,7 +140,9 @@ def _without_frame(block: TableBlock, header_line: int, line_count: int) -> Tabl
 
 
 def _has_blank_delimiter(sample: Sequence[str]) -> bool:
-    """Whether all lines have equally many words, and end in a number, as edge lists do."""
+    """Whether the sample looks space-delimited: equal word counts, and a number at each
+    line's end.
+    """
     rows = [line.split() for line in sample if line.strip() and not line.startswith("#")]
     widths = set(map(len, rows))
     are_numbers = all(re.fullmatch(r"-?[\d.]+", row[-1]) for row in rows[1:])

@@ -1,8 +1,8 @@
-"""A whole graph as a folder of CSV files that ``neo4j-admin database import`` reads, and ours.
+"""Exports a graph as CSV files, which ``rayft import`` and ``neo4j-admin`` can import.
 
-Nodes with the same labels are in one file, relationships of one type in another. The graph is read
-once, so the columns of a file are complete only at its end: its header is a file of its own. Where
-a property has several types, each has a file, because a column has one type.
+There is one file per label set, and one per relationship type. The graph is read in a single pass,
+so a file's columns are known only at the end, and its header is written to a separate file. A
+column has one type, so entities whose property types conflict go to different files.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ SCHEMA_FILE: Final = "schema.cypher"
 
 
 def new_path(folder: Path, key: Sequence[str], number: int, ending: str) -> Path:
-    """A unique path in an export's folder for the entities with this key."""
+    """Build the path of an export file, such as ``nodes-Person-1.csv``."""
     name = re.sub(r"[^\w-]+", "_", "-".join(key))[:80]
     return folder / f"{name}-{number}.{ending}"
 
 
 def is_export_file(path: Path) -> bool:
-    """Whether this is a file with a name that an export gives to those of its folder."""
+    """Whether ``path`` is a file whose name shows that an export has written it."""
     table = re.fullmatch(r"(nodes|relationships)[\w-]*-\d+\.(header\.csv|csv|parquet)", path.name)
     return path.is_file() and (table is not None or path.name in (ARGUMENTS_FILE, SCHEMA_FILE))
 
@@ -73,7 +73,7 @@ def _quoted(text: str) -> str:
 
 
 class CsvWriter:
-    """Writes a graph as CSV files. With ``raw``, text that looks like a formula is not guarded."""
+    """Writes a graph as CSV files. ``raw`` turns off the escaping of spreadsheet formulas."""
 
     def __init__(self, folder: Path, *, raw: bool = False) -> None:
         self._folder = folder

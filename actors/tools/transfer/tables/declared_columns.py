@@ -21,7 +21,7 @@ from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["with_declared_type"]
 
-# From here on, several integers round to the same float.
+# From this magnitude on, different integers can round to the same float.
 _ROUNDED_MIN: Final = 2**53
 _LONG_INTEGER: Final = re.compile(r"\s*[-+\u2212]?(\d{16,})\s*")
 _WHOLE_FLOAT: Final = re.compile(r"-?\d+\.0")
@@ -57,7 +57,7 @@ class _DeclaredColumn(ImportColumn):
         cells = super().cleaned(cells)
         if self.type != "string" or not self.has_integers or isinstance(cells, TypedCells):
             return cells
-        # In a column with gaps, pandas writes the foreign key 7 as 7.0.
+        # In a column with missing values, pandas writes the foreign key 7 as 7.0.
         return [
             cell.removesuffix(".0") if type(cell) is str and _WHOLE_FLOAT.fullmatch(cell) else cell
             for cell in cells
@@ -108,7 +108,7 @@ def _refuse_rounding(cell: object) -> None:
 
 
 def _restored_integer(cell: float) -> int | float:
-    """Convert a whole float to an integer, because pandas stores integers with gaps as floats."""
+    """Convert a whole float to an integer. pandas turns integer columns with nulls into floats."""
     if _ROUNDED_MIN <= abs(cell) < inf:
         raise ValueError(
             f"the float {cell} may be a rounded integer; read the column as text or as integers "

@@ -45,6 +45,6 @@ class FrameTable(Table):
 
 
 def plain_cells(frame: Frame, name: str, start: int, stop: int) -> Sequence[Any]:
-    """Some cells of a frame's column, with the graph's types. Raises ``ValueError``."""
+    """Read a slice of a frame's column, converted to graph values. Raises ``ValueError``."""
     cells = frame.cells(name, start, stop)
     return cells if isinstance(cells, TypedCells) else list(plain(cells))

@@ -1,8 +1,8 @@
 """JSON and JSON Lines as tables: each object is a row.
 
-An object within a row gives a map if the database stores those, and else columns such as
-``address.city``. A document is a list of rows, or an object whose members are such lists, one for
-each table. A document is read whole, JSON Lines line by line.
+A nested object becomes a map if the database can store maps. Otherwise it is flattened into columns
+such as ``address.city``. A document is a list of rows, or an object whose members are such lists,
+one for each table. A document is read whole, JSON Lines line by line.
 """
 
 from __future__ import annotations
@@ -124,7 +124,10 @@ def first_object(file: TextFile) -> dict[str, Any]:
 
 
 def _from_split(document: Any) -> Any:
-    """The rows of ``{"columns": [...], "data": [[...]]}``, as pandas writes; else the document."""
+    """Convert pandas' split format, ``{"columns": [...], "data": [[...]]}``, to a list of objects.
+
+    Any other document is returned unchanged.
+    """
     if not isinstance(document, dict) or not {"columns", "data"} <= document.keys():
         return document
     names, rows, index = document["columns"], document["data"], document.get("index")
@@ -139,7 +142,7 @@ def _from_split(document: Any) -> Any:
 
 
 def _names_by_position(links: Any, nodes: Any) -> bool:
-    """Whether links name nodes by their places in a list, as those of D3 do, and not by ids."""
+    """Whether the links refer to nodes by list position, as in D3's format, instead of by id."""
     if not (links and nodes and all(isinstance(row, dict) for row in (*links, *nodes))):
         return False
     cells = [link.get(end) for link in links for end in _ENDS]
@@ -193,7 +196,7 @@ def _unwrapped_within(value: Any) -> Any:
 
 
 def _unwrapped(value: dict[str, Any]) -> Any:
-    """The value in a wrapper of MongoDB's Extended JSON, such as ``{"$oid": "65a1"}``."""
+    """Unwrap a value of MongoDB's Extended JSON, such as ``{"$oid": "65a1"}``."""
     if len(value) != 1:
         return value
     ((name, inner),) = value.items()

@@ -21,8 +21,8 @@ _NUMBERS: Final = frozenset({int, float})
 def native_value(cell: Any, nested: bool = False) -> Any:
     """Convert a typed cell to a property value. Raises ``ValueError`` if it cannot be one.
 
-    With ``nested`` it may be a map or any list. Integers beside Floats in a flat list become Floats
-    all the same, as they do in a column.
+    With ``nested``, maps and arbitrary lists are allowed. Even then, a flat list that mixes
+    integers and floats is converted to floats, as a column would be.
     """
     try:
         value = _converted(cell)

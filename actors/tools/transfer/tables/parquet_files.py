@@ -1,8 +1,8 @@
-"""Whole graphs as Parquet files. ``arrow_tables.py`` reads them.
+"""Exports a graph as Parquet files. ``arrow_tables.py`` reads them back.
 
-Columns have the names that CSV files for ``neo4j-admin`` have, ``born:date``. Text, numbers, truth
-values and lists of these are as Parquet has them. Other values of a graph are text, so they come
-back exactly.
+Columns are named as in the CSV files of ``neo4j-admin``, such as ``born:date``. Strings, numbers,
+Booleans and lists of them use Parquet's native types. Values such as dates and points are written
+as text, so that they round-trip exactly.
 
 All of this needs the package ``pyarrow``, which is imported when it is used.
 """
@@ -167,7 +167,7 @@ def _column(name: str, kind: str) -> str:
 
 
 def _cell(value: Any, kind: str) -> Any:
-    """Convert a value for a Parquet column: it stays, or becomes text or a list of texts."""
+    """Convert a property value to the form in which its Parquet column stores it."""
     if kind.removesuffix("[]") in _NATIVE or isinstance(value, bytes):
         return value
     if kind == JSON:

@@ -1,4 +1,4 @@
-"""The rows of a query as a Parquet file with Parquet's own types, for other programs.
+"""Writes query rows to a Parquet file with native Parquet types, for use by other programs.
 
 A Parquet file has one schema, and the last row may still widen it: a Float follows Integers, a node
 has one more property. So the rows first go to a temporary file, in batches that each have their own
@@ -45,7 +45,10 @@ def write_parquet_rows(path: Path, columns: Sequence[str], rows: Iterable[Sequen
 def _spool(
     spool: IO[bytes], names: Sequence[str], rows: Iterable[Sequence[Any]]
 ) -> tuple[Any, list[int]]:
-    """Write batches of rows, and return the schema that holds them all and their sizes."""
+    """Write the rows to ``spool`` in batches.
+
+    Returns the common schema and each batch's byte size.
+    """
     from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
     from rayft.actors.tools.data_frames.arrow_types import mixed_paths, storage_type
 

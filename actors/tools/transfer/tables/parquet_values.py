@@ -1,10 +1,11 @@
-"""The values of those types of Parquet that Arrow does not convert, at any depth of a column.
+"""Converts the Parquet types that Arrow does not fully decode, including nested occurrences.
 
-A file's schema has an entry for each *leaf*: what remains of a column without its lists, maps and
-structs. Arrow gives an interval as bytes, and its older versions a UUID, too.
+A Parquet schema has one entry per *leaf*: a primitive field, which may be inside lists, maps and
+structs. Arrow returns intervals as raw bytes, and older versions do the same for UUIDs.
 
-An INT96 timestamp, as Spark and Hive write it, has a day and nanoseconds. Arrow's 64 bits hold
-either all years or the nanoseconds, so such a file is read in both units.
+An INT96 timestamp, as Spark and Hive write it, has a day and nanoseconds. Arrow's 64-bit timestamps
+have either the full range of years or nanosecond precision, so such a file is read twice: in
+microseconds and in nanoseconds.
 """
 
 from __future__ import annotations

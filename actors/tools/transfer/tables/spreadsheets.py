@@ -1,8 +1,9 @@
-"""Guards the cells that a spreadsheet would run as formulas.
+"""Escapes cells that a spreadsheet would evaluate as formulas (CSV injection).
 
 Excel, LibreOffice and Google Sheets run a cell of a CSV file that begins with one of a few
 characters, in quotes or not. Whoever can write a name into the database could so run commands on
-the machine of whoever opens an export. An apostrophe before the text keeps it text.
+the machine of whoever opens an export. A leading apostrophe makes the spreadsheet treat the cell as
+text.
 """
 
 from __future__ import annotations
@@ -26,9 +27,10 @@ _GUARDED: Final = re.compile(r"'+[=+\-@\t\r\n\uff1d\uff0b\uff0d\uff20]")
 
 
 def guarded(text: str) -> str:
-    """The text with an apostrophe before it if it could be a formula.
+    """Prefix text with an apostrophe if a spreadsheet could evaluate it as a formula.
 
-    Text that begins like a guarded one gets another apostrophe, so ``unguarded`` undoes it exactly.
+    Text that already looks escaped gets another apostrophe, so that ``unguarded`` is an exact
+    inverse.
     """
     return f"'{text}" if _FORMULA.match(text) else text
 

@@ -82,7 +82,7 @@ class _SqliteTable(Table):
             database.text_factory = self._text
             for block in blocks_of(enumerate(database.execute(self._select), 1), len(self.header)):
                 columns = list(block.columns)
-                for number in self._booleans:  # SQLite stores them as 0 and 1
+                for number in self._booleans:  # SQLite stores Booleans as 0 and 1
                     columns[number] = [bool(c) if c in (0, 1) else c for c in columns[number]]
                 block.columns = columns
                 yield block
@@ -116,7 +116,10 @@ def _quoted(name: str) -> str:
 
 
 def sqlite_tables(path: Path, encoding: str, queries: Mapping[str, str]) -> list[Table]:
-    """All tables of a file, and the results of queries by their names. Raises ``FileProblem``."""
+    """Open all tables of an SQLite file, plus one table for each named query in ``queries``.
+
+    Raises ``FileProblem``.
+    """
     with _opened(path) as database:
         listed = dict(database.execute(_TABLES))
         virtual = [name for name, text in listed.items() if text.startswith("CREATE VIRTUAL")]

@@ -23,7 +23,8 @@ BLOCK_ROWS: Final = 10_000
 # ``_NARROW_BLOCKS * BLOCK_ROWS`` rows.
 _NARROW_BLOCKS = 10
 _NARROW_COLUMNS_MAX: Final = 4
-# How Ray Data names the files of a data set: ids of the Dataset and the write, and a task's number.
+# Matches the names of Ray Data's part files, which consist of a Dataset id, a write id and a task
+# number.
 RAY_PART: Final = r"(?:(?:.*_)?[\da-f]{32}|\d+_0\d{5})(?:_\d{6})+(?:-\d+)?"
 
 
@@ -40,7 +41,8 @@ class Table:
     """A table of a file: named columns, whose rows are the same each time they are read."""
 
     is_text = False  # whether all cells are text, so that their types have to be found out
-    is_typed_in = False  # whether cells may be entered by hand, so that text may mean a number
+    # Whether cells may be typed by hand (CSV, spreadsheets), so that a text cell may hold a number.
+    is_typed_in = False
     decimal_is_unknown = False  # whether 1.234 might mean 1234
     is_declared = False  # whether a schema says what each column is, so that nothing is guessed
     is_counted = True
@@ -63,7 +65,7 @@ class Table:
         row_count: int,
         paths: Sequence[Path] = (),
     ) -> None:
-        """``name`` is what flags and mappings call the table, ``origin`` what messages call it."""
+        """Flags and mappings refer to the table by ``name``. Messages show ``origin``."""
         self.name = name
         self.origin = origin
         self.raw_header = list(header)
@@ -92,7 +94,10 @@ def block_rows(columns: Sequence[Sequence[Any]]) -> int:
 
 
 def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[TableBlock]:
-    """Gather numbered rows into blocks. A string in place of a row is its error."""
+    """Batch (line number, row) pairs into blocks.
+
+    A string in place of a row is an error message.
+    """
     remaining = iter(rows)
     while some := list(islice(remaining, BLOCK_ROWS)):
         broken = [(line, row) for line, row in some if isinstance(row, str)]
@@ -102,7 +107,10 @@ def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> It
 
 
 def table_name(path: Path) -> str:
-    """The name of a file without its endings; that of its folder if Ray Data has named the file."""
+    """Derive a table name from a file name without extensions.
+
+    For a part file of Ray Data, the folder's name is used.
+    """
     name = Path(path.name.removesuffix(".gz")).stem.removesuffix(".header")
     return path.absolute().parent.name if re.fullmatch(RAY_PART, name) else name
 

@@ -1,8 +1,8 @@
-"""The types of a table's columns, found out from all of their cells.
+"""Infers the types of a table's columns from all of their cells.
 
-A column has a type if all its cells have the form of that type, apart from marks for a missing
-value. An ambiguous value, such as 01/02/2024 or 52.000, is read as the table's other columns are.
-If these say nothing, the guess is *open*, and the user has to decide.
+A column gets a type if all its cells, apart from null markers, match that type's pattern. An
+ambiguous value, such as 01/02/2024 or 52.000, follows the convention of the table's other columns.
+If they give no hint, the guess is *open*: the user must decide.
 
 If the graph has the column's property already, its type there takes precedence (``result_as``).
 """
@@ -70,7 +70,7 @@ class Guessed:
 
     column: ImportColumn
     note: str = ""
-    open_flag: str = ""  # "decimal" or "dates": the flag that has to decide
+    open_flag: str = ""  # the flag that the user must set: "decimal" or "dates"
     example: str = ""  # a cell that can be read in two ways
 
 
@@ -95,10 +95,10 @@ class TypeGuess:
         self._fitting = dict.fromkeys(self._forms, 0)
         self._misfits: dict[Form, tuple[int, str]] = {}
         self._has_only_whole_numbers = True  # pandas writes integers as 12.0 in columns with nulls
-        self.unstorable = ""  # why no property can hold one of the cells
+        self.unstorable = ""  # the error if a cell cannot be stored as a property
 
     def see(self, lines: IntArray, cells: Sequence[Any]) -> None:
-        """Narrow the guess by some more cells of the column."""
+        """Update the guess with the next block of the column's cells."""
         if self._first is None:
             self._first = next((cell for cell in cells if cell is not None), None)
         if self._table.is_text:
@@ -149,7 +149,7 @@ class TypeGuess:
 
     @property
     def has_dates(self) -> bool:
-        """Whether the table's format has given cells as dates or moments."""
+        """Whether the file format has supplied typed dates or date-times for this column."""
         return any(issubclass(kind, (datetime.date, Date, DateTime)) for kind in self._natives)
 
     @property

@@ -22,7 +22,8 @@ _REMARKS: Final = re.compile(r"read[ _-]?me|licen[cs]e", re.I)
 _UNCALCULATED: Final = re.compile(rb"</f>(<v ?/>|<v>0?</v>|</c>)")
 _SHEET_FILE: Final = re.compile(r"xl/worksheets/[^/]+\.xml|content\.xml")
 _ERROR_CELL: Final = re.compile(rb' t="e"|:value-type="error"')
-_EXACT_MAX: Final = 2**53  # a workbook has only doubles; up to here, they hold every integer
+# Workbooks store only doubles, which represent all integers up to this value exactly.
+_EXACT_MAX: Final = 2**53
 _SAMPLE_ROWS: Final = 50
 
 
@@ -103,7 +104,10 @@ def _cells_without_values(path: Path) -> Iterator[str]:
 
 
 def _rows(sheet: Any) -> list[tuple[int, list[Any]]]:
-    """The rows that have cells. Cells that are merged downwards all have the value of the first."""
+    """Return a sheet's non-empty rows with their numbers.
+
+    Vertically merged cells all get the value of the top cell.
+    """
     cells = sheet.to_python(skip_empty_area=False)
     for (top, left), (bottom, right) in sheet.merged_cell_ranges or ():
         for row in cells[top + 1 : bottom + 1] if left == right else ():
