@@ -179,7 +179,7 @@ def _entries(
 
 
 def _of_packed_chunk(piece: Chunked, arrays: Arrays, pack: Pack) -> bytes:
-    """Hash a packed chunk as its unpacked chunks, and return their numbers and digests."""
+    """Hash the chunks that a packed chunk would unpack to. Return their numbers and digests."""
     held = arrays[0].nonzero()[0]
     ids, fields = pack.ids.take(held), [array.take(held) for array in arrays]
     numbers, offsets = ids >> CHUNK_BITS, ids & CHUNK_MASK
@@ -202,7 +202,7 @@ def _of_relationship_stretches(starts: IntArray, columns: IntArray) -> Iterator[
 
 
 def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int], bool]) -> None:
-    """Hash the cell count and the chunk digests of each of the ``names`` keys or labels."""
+    """Hash each key's or label's cell count and chunk digests. ``names`` is the catalog's size."""
     is_labels, counts = isinstance(table, Labels), np.zeros(names, "<i8")
     parts = [np.empty((0, 4), "<i8")]
     sparse_names, totals = table.sparse.all_totals()
@@ -215,7 +215,7 @@ def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int]
     for number in sorted(table.sparse.chunks):
         heap = None if is_labels else table.sparse.heap
         parts.append(_of_sparse_chunk(table, number, heap, anew(number)))
-    entries = np.concatenate(parts)  # each is a name, a chunk's number and its digest
+    entries = np.concatenate(parts)  # rows of (key or label id, chunk number, digest)
     entries = entries[np.lexsort((entries[:, 1], entries[:, 0]))]
     lengths = np.bincount(entries[:, 0], minlength=names)
     heads, starts = np.column_stack([counts, lengths]).ravel(), 3 * (lengths.cumsum() - lengths)
@@ -337,7 +337,7 @@ def _float_lists(state: _Hash, heap: Heap, numbers: IntArray) -> bool:
 
 
 def _few_values(state: _Hash, tags: list[int], cells: list[int], values: list[Any]) -> None:
-    """The same as ``_values`` for a few cells, whose strings and objects are given."""
+    """Hash a few cells as ``_values`` does, given their already decoded heap ``values``."""
     plain = [cell for tag, cell in zip(tags, cells, strict=True) if tag < STRING]
     texts = [value for value in values if type(value) is str]
     _numbers(state, 8 * len(plain), *plain, 8 * len(texts), *map(len, texts))

@@ -100,6 +100,9 @@ ENTITY_CHANGES: frozenset[type] = frozenset(EntityChange.__args__)
 
 
 def is_same(old: Any, new: Any) -> bool:
-    """Whether a write certainly changes nothing. Applications often write keys back unchanged."""
+    """Whether ``new`` is the same integer or string as ``old``, so that a write is a no-op.
+
+    Applications often write key properties back unchanged.
+    """
     kind = type(new)
     return (kind is int or kind is str) and type(old) is kind and old == new

@@ -47,7 +47,7 @@ class NeedsRootError(Exception):
 class _EntityOverlay(Struct):
     """An overlay's changes to nodes, or to relationships."""
 
-    created: dict[int, Any] = {}  # by id: (type, source, target), or None for a node
+    created: dict[int, Any] = {}  # id -> (type, source, target), or None for a node
     deleted: set[int] = set()
     # Entities whose creation step is still in ``write_set`` and can be amended.
     fresh: set[int] = set()
@@ -56,7 +56,7 @@ class _EntityOverlay(Struct):
 
 
 class Overlay:
-    """The graph of ``root`` with changes. Used by one thread at a time.
+    """A view of ``root`` with uncommitted changes on top. Used by one thread at a time.
 
     ``write_set`` and ``counters`` hold the changes since ``take_changes`` was last called.
     """
@@ -88,14 +88,16 @@ class Overlay:
         self.counters = Counters()
         self._changed = False
         self._nodes, self._relationships = _EntityOverlay(), _EntityOverlay()
-        # By node and label: True if added, False if removed.
+        # Maps a node, then a label, to True if the label was added and False if it was removed.
         self._labels: dict[int, dict[str, bool]] = {}
         # Maps each node that has gained or lost a relationship to its new relationships.
         self._rewired: dict[int, list[int]] = {}
-        self._lost: dict[int, list[int]] = {}  # by node: relationships of the root that are deleted
-        # By index and key: the entities that have been given that key, whether or not they keep it.
+        self._lost: dict[int, list[int]] = {}  # node -> its stored relationships that were deleted
+        # Maps an index name, then a key, to the entities that the overlay has given that key. An
+        # entity stays listed even if its key changes again.
         self._entered: dict[str, dict[bytes | None, list[int]]] = {}
-        # By non-unique index: changed entities that the next lookup must add to ``_entered``.
+        # For each non-unique index, the changed entities that its next lookup must add to
+        # ``_entered``.
         self._unentered: dict[str, list[int]] = {}
         # The catalog decides the order of labels, keys and types in results.
         self._label_names = root.label_names
@@ -188,7 +190,7 @@ class Overlay:
         return relationship in changes.created or self._root.has_relationship(relationship)
 
     def relationship_entry(self, relationship: int) -> tuple[str, int, int]:
-        """Type, source and target; also of a relationship that the overlay has deleted."""
+        """Return (type, source, target), even if the overlay has deleted the relationship."""
         entry = self._relationships.created.get(relationship)
         entry = entry or self._root.relationship_entry(relationship)
         if entry is None:
@@ -318,7 +320,10 @@ class Overlay:
         return values_at(info.properties, values) if info.has_paths else values
 
     def _enter(self, indexes: Iterable[Index], owner: int) -> None:
-        """Enter an entity's present values in the overlay's indexes, checking unique keys."""
+        """Add an entity's current values to the overlay's index entries.
+
+        Raises ``NeedsRootError`` if a unique key is already taken.
+        """
         for index in indexes:
             info = index.info
             if index.unique:

@@ -414,7 +414,7 @@ class CellTable(Generic[Dense]):
                 self._make_dense(number, frequent.tolist())
 
     def _make_dense(self, number: int, names: list[int]) -> None:
-        """Give sparse names a chunk in their arrays, and move their cells there."""
+        """Switch the keys or labels ``names`` to dense storage in the chunk ``number``."""
         self._set_dense(number, sorted([*self.dense_in(number), *names]))
         for name in names:
             self.own_array(name).own(number)
@@ -435,7 +435,11 @@ class CellTable(Generic[Dense]):
             self.own_sparse().remove(number, moved)
 
     def _forget_dropped(self, name: int, numbers: list[int]) -> None:
-        """Record which of the chunks ``numbers`` an array has dropped. Remove an empty array."""
+        """Update the bookkeeping after the array of ``name`` may have dropped chunks in
+        ``numbers``.
+
+        An array without chunks is removed.
+        """
         chunks = self.arrays[name].chunks
         for number in numbers:
             if number not in chunks:
@@ -453,9 +457,10 @@ class CellTable(Generic[Dense]):
             dense.by_chunk[number] = tuple(names)
 
     def thin_names(self) -> list[int]:
-        """The names whose arrays are nearly empty, if that wastes more than a few megabytes.
+        """Return the keys or labels whose dense arrays are nearly empty.
 
-        Such arrays result from deletions, and from older formats, which gave every name an array.
+        The list is empty unless those arrays together have more than ``2 * _FREE_CHUNKS`` chunks.
+        They result from deletions, and from older formats, which gave every name an array.
         """
         thin = [name for name in self.arrays if self._is_thin(name)]
         wasted = sum([len(self.arrays[name].chunks) for name in thin])
@@ -465,7 +470,7 @@ class CellTable(Generic[Dense]):
         return self.arrays[name].count < _THIN_CELLS * len(self.arrays[name].chunks)
 
     def make_sparse(self, name: int) -> None:
-        """Move a name's cells to sparse storage in each chunk where the name is rare."""
+        """Move a key's or label's cells to sparse storage in each chunk where it is rare."""
         array = self.arrays[name]
         ids = scan_chunks(array, 0, array.count)[0]
         parts = [
@@ -504,7 +509,7 @@ class CellTable(Generic[Dense]):
 
 
 class _DenseNames:
-    """The dense names of each chunk, and their number in all chunks together."""
+    """The keys or labels stored densely in each chunk. ``count`` is the total over all chunks."""
 
     __slots__ = ("by_chunk", "count")
 
@@ -518,7 +523,7 @@ def texts_of(names: IntArray, texts: Sequence[str]) -> Iterator[str]:
 
 
 def by_name(rows: IntArray, names: IntArray) -> Iterator[tuple[int, IntArray]]:
-    """Group cells by name. Yields each name with its rows, both in ascending order."""
+    """Group ``rows`` by their key or label id. Yields (id, rows), both in ascending order."""
     if len(rows):
         order = np.argsort(names << 32 | rows, kind="stable")
         rows, names = rows[order], names[order]

@@ -1,4 +1,4 @@
-"""Values as cells, and the collection of a heap's garbage.
+"""Encodes property values as tagged cells, and garbage-collects their heap.
 
 A cell is a one-byte tag (null, boolean, integer, float, string, object) and eight bytes: the value
 itself, or, for strings and objects, its number in a heap (``heap.py``). A null is all zeros. So a
@@ -46,7 +46,7 @@ __all__ = [
 NULL, BOOLEAN, INTEGER, FLOAT, STRING, OBJECT = range(6)
 TAGS = 6
 
-# The cell of a float is the integer with the same bytes.
+# A float is stored in a cell by reinterpreting its bytes as an int64.
 _pack_float, _unpack_float = Struct("=d").pack, Struct("=d").unpack
 _pack_cell, _unpack_cell = Struct("=q").pack, Struct("=q").unpack
 
@@ -82,7 +82,8 @@ class TaggedCells:
     def __init__(self) -> None:
         self.heap = Heap()
         self.counts = [0] * TAGS  # the number of cells with each tag, not maintained for NULL
-        # The number of heap references dropped since the last garbage scan, and the heap size then.
+        # ``_lost`` counts the heap references dropped since the last garbage scan.
+        # ``_searched_bytes`` is about the heap's size at that scan.
         self._lost = self._searched_bytes = 0
 
     def _share_heap(self, other: TaggedCells) -> None:
@@ -189,7 +190,9 @@ class TaggedCells:
         return out
 
     def _count_change(self, old: int, tag: int) -> None:
-        """Account for a cell whose tag was ``old``, and that has just been written."""
+        """Update the counters after a write has changed a cell's type tag from ``old`` to
+        ``tag``.
+        """
         if tag != old:
             counts = self.counts
             counts[tag] += tag != NULL
@@ -239,7 +242,7 @@ class TaggedCells:
             self._lost, self._searched_bytes = 0, size - garbage // 2
 
     def used_heap_bytes(self) -> int:
-        """Estimate the part of the heap that these cells refer to, by a pass over them."""
+        """Estimate the bytes of the heap values that these cells refer to. Scans all cells."""
         if not self.counts[STRING] + self.counts[OBJECT]:
             return 0
         heap = self.heap

@@ -56,7 +56,7 @@ _VALUES_MIN = 32
 _VALUES_PER_PAGE_MIN = 8
 # The maximum size of an encoded value. It fits a date-time with the longest zone name.
 _RECORD_BYTES = 52
-_NULL = 0  # the one byte of a null
+_NULL = 0  # null is encoded as this single byte
 _CLOCK = ((TICKS, 8),)
 _DATE = ((DAY, 4),)
 # The encoded fields after the tag byte, each as (column in the typed cells, size in bytes).
@@ -142,7 +142,10 @@ def _encoded(vector: TemporalVector) -> Bytes | None:
 
 
 def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, int] | None:
-    """The inverse of ``encoded_cells``, with the position of the end. None for any other bytes."""
+    """Decode ``count`` values written by ``encoded_cells``; also return the end position.
+
+    Returns None if the values are few, or are not all of one temporal type and zone.
+    """
     if count < _VALUES_MIN:
         return None
     first = next((at for at in range(start, min(start + count, len(data))) if data[at]), None)
@@ -220,7 +223,10 @@ def _zones(
 
 
 def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
-    """The bytes of each value, filled up with zeros; None if one cannot be temporal."""
+    """Return the encoded heap values as zero-padded rows of a byte matrix.
+
+    Returns None if a value cannot be temporal, or if the values are spread over too many pages.
+    """
     pages, first, objects = heap.parts()
     if numbers.min() >= first:
         return _newest(heap, first, objects, numbers - first)

@@ -1,14 +1,14 @@
 """Dictionary encoding of columns with few distinct values, for fast counting.
 
-``MATCH (n:User) RETURN n.city, count(*)`` asks which rows have equal values. If a column has few
-different ones, each gets a number (``ValueCodes``), and a chunk of the column keeps the numbers of
-its cells until somebody writes to it. A chunk is numbered when it has been asked for a few times,
-because that takes longer than to group its rows once.
+``MATCH (n:User) RETURN n.city, count(*)`` groups rows by value. If a column has few distinct
+values, each gets a code (``ValueCodes``), and each chunk caches the codes of its cells until it is
+written. A chunk is encoded only after it has been grouped a few times, because encoding takes
+longer than grouping its rows once.
 
-A chunk also keeps how many nodes of a label have each number, until somebody writes to it or to the
-label's chunk. So a statement that only counts adds up a few such lists.
+A chunk also caches how many nodes of a label have each code, until that chunk or the label's chunk
+is written. A statement that only counts can then add up these cached counts.
 
-Numbers mean something for one column in one process. So no result may depend on their order.
+Codes are local to one column in one process, so no result may depend on their order.
 """
 
 from __future__ import annotations
@@ -63,7 +63,10 @@ class ValueCodes:
 
 
 def _chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
-    """The codes of a chunk's cells; None until the chunk has been asked for often enough."""
+    """Return the dictionary codes of a chunk's cells, and cache them.
+
+    Returns None for the first ``USES`` calls, and if there are too many distinct values.
+    """
     kept = chunk.codes
     if type(kept) is tuple and kept[0] is values:
         codes: Codes = kept[1]
@@ -85,9 +88,9 @@ def _chunk_codes(chunk: Any, values: ValueCodes) -> Codes | None:
 
 
 def member_counts(chunk: Any, members: Any, values: ValueCodes) -> Counts | None:
-    """The codes that occur among a bitmap's members in a chunk, and their counts.
+    """Count a column chunk's values among the nodes in the bitmap chunk ``members``.
 
-    ``members`` is the bitmap's chunk. Returns None until the chunk has been asked for often enough.
+    Returns (dictionary codes, counts), or None if the chunk is not dictionary-encoded.
     """
     codes = _chunk_codes(chunk, values)
     if codes is None:

@@ -1,12 +1,12 @@
-"""How texts become terms: the analyzers of full-text indexes, by the names that Neo4j has for them.
+"""The analyzers of full-text indexes, which split texts into terms. They have Neo4j's names.
 
-The standard ones cut texts into words as Unicode's rules do (UAX #29): Han characters and Hiragana
-one by one, letters and digits together, including inner punctuation (``can't``, ``3.14``,
-``example.com``). Analyzers of languages reduce words to their stems with Snowball's algorithms.
-English ones leave out the commonest words (``standard-no-stop-words`` keeps them).
+The standard analyzers follow Unicode's word boundaries (UAX #29). Each Han or Hiragana character is
+a term. Letters and digits form words, including inner punctuation (``can't``, ``3.14``,
+``example.com``). Language analyzers stem words with Snowball's algorithms. English analyzers remove
+stop words (``standard-no-stop-words`` keeps them).
 
-Case is folded as Lucene folds it (``case_folding.py``). A term of a query that is not cut into
-words, such as ``İst*``, is only *normalised*, by the analyzer's own rule.
+Case is folded as in Lucene (``case_folding.py``). A query term that is not tokenized, such as
+``İst*``, is only *normalised*, by the analyzer's own rule.
 """
 
 from __future__ import annotations
@@ -86,7 +86,8 @@ _ADDRESSES = regex.compile(
     rf"\w+://\S*[\w/]|[\w.+-]+@[\w-]+(?:\.[\w-]+)+|{_WORDS.pattern}", regex.V1
 )
 _CJK_RUNS = regex.compile(r"[\p{Han}\p{Hiragana}\p{Katakana}\p{Hangul}ー]+")
-# Articles, pronouns and endings that an apostrophe joins to a word, and that are no part of it.
+# Clitics to strip from words: articles, pronouns and endings attached by an apostrophe, as in
+# "l'eau" or "John's".
 _CLITICS: Final = {
     language: re.compile(pattern.replace("'", "['\u2019]"))
     for language, pattern in {
@@ -110,7 +111,7 @@ _NORMALISERS: Final = {**_FOLDINGS, "german": case_folding.lower_german}
 
 
 def _tokens(text: str) -> list[str]:
-    """The words of a text, in the case that they have there."""
+    """Split a text into words, preserving their case."""
     return (_ASCII_WORDS if text.isascii() else _WORDS).findall(text)
 
 
@@ -175,7 +176,7 @@ def _plain(split: Split) -> Callable[[], Split]:
     return lambda: split
 
 
-# Snowball's algorithms, by the names of the analyzers.
+# Maps each language analyzer's name to its Snowball stemming algorithm.
 _LANGUAGES = {
     "brazilian": "portuguese",
     **{
@@ -264,7 +265,7 @@ ANALYZERS: Final = {
 
 @cache
 def find_analyzer(name: str) -> Split:
-    """The function that cuts texts into terms for an analyzer. Raises ``KeyError``."""
+    """Return the named analyzer's function from a text to its terms. Raises ``KeyError``."""
     analyzer = ANALYZERS[name]
     split, left_out = analyzer.make(), analyzer.stop_words
 

@@ -83,7 +83,7 @@ def rotated_directions(vectors: Floats) -> tuple[Floats, Floats]:
 
 
 def codes_of(directions: Floats) -> Codes:
-    """The codes of rotated vectors: one column for each row of ``directions``."""
+    """Quantize each row of ``directions`` to its sign bits. Each code is a column of the result."""
     return np.packbits(directions > 0, axis=1).view(np.uint64).T
 
 

@@ -1,7 +1,7 @@
-"""How analyzers fold case, accents and width, with the results of Lucene's filters.
+"""Case, accent and width folding for analyzers, matching the results of Lucene's filters.
 
-Lucene lowers each character by itself. ``str.lower`` differs in two places: it makes two characters
-of ``İ``, and it looks at the neighbours of ``Σ``.
+Lucene lowercases each character on its own. ``str.lower`` differs in two cases: it turns ``İ`` into
+two characters, and its result for ``Σ`` depends on the neighbouring characters.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _WRITTEN_UMLAUT: Final = re.compile(r"(?<=[ao])e|(?<=(?<![aeiouyq])u)e")
 _IRISH_PREFIX: Final = re.compile("^([nt])(?=[AEIOUÁÉÍÓÚ])")
 _OTHER_WIDTH: Final = re.compile("[\uff01-\uff5e\uff65-\uff9f]+")
 
-# Unicode names most Latin letters after those of ASCII: LATIN SMALL LETTER L WITH STROKE.
+# Extracts the ASCII base letter from a Unicode name like LATIN SMALL LETTER L WITH STROKE.
 _LATIN_NAME: Final = re.compile(
     r"LATIN (?:SMALL |CAPITAL )?(?:LETTER|LIGATURE) "
     r"(?:(?:SMALL CAPITAL|DOTLESS|LONG|OPEN|TURNED|REVERSED|SCRIPT|BARRED|INSULAR) )*"
@@ -60,7 +60,7 @@ def lower_irish(word: str) -> str:
 
 
 def lower_german(text: str) -> str:
-    """Lower a German text's case, and fold umlauts, also as ``ae``, ``oe`` and ``ue``."""
+    """Lowercase a German text and remove umlauts: both ``ä`` and ``ae`` become ``a``."""
     return _WRITTEN_UMLAUT.sub("", lower(text)).translate(_GERMAN)
 
 

@@ -46,7 +46,10 @@ _SPOT_CHECKS: Final = 128
 
 
 class Centroids(NamedTuple):
-    """A view of a page of centroids. ``population`` is the size that the index had in training."""
+    """The k-means centroids of a vector index, as views into their stored page.
+
+    ``population`` is the number of vectors that the index had when they were trained.
+    """
 
     population: int
     sample: IntArray
@@ -56,7 +59,7 @@ class Centroids(NamedTuple):
 
     @staticmethod
     def parse(data: bytes | memoryview) -> Centroids:
-        """Raises ``ValueError`` if the page is malformed."""
+        """Parse a page of centroids without copying it. Raises ``ValueError`` if malformed."""
         lists, size, population = np.frombuffer(data, np.int64, 3).tolist()
         sample = np.frombuffer(data, np.int64, size, 24)
         checksums = np.frombuffer(data, np.int64, size, 24 + 8 * size)
@@ -69,12 +72,12 @@ class Centroids(NamedTuple):
         return b"".join([array.tobytes() for array in arrays])
 
     def assign(self, vectors: Floats) -> IntArray:
-        """Return the number of each vector's list."""
+        """Assign each vector to the inverted list of its nearest centroid."""
         lists: IntArray = ((vectors - self.origin) @ self.directions.T).argmax(axis=1)
         return lists
 
     def rank(self, query: Floats) -> IntArray:
-        """Return the numbers of all lists, beginning with the nearest to a query."""
+        """Return the numbers of all inverted lists, nearest to ``query`` first."""
         return np.argsort(np.einsum("ij,j->i", self.directions, self.origin - query))
 
     def is_current(self, read: ReadVectors, population: int) -> bool:
@@ -85,7 +88,7 @@ class Centroids(NamedTuple):
         return self._changed_share(read, rows) <= _CHANGED_SHARE_MAX
 
     def has_traces(self, read: ReadVectors) -> bool:
-        """Whether any vector of the sample has been deleted or overwritten."""
+        """Whether any vector in the training sample has since been deleted or overwritten."""
         starts = range(0, len(self.sample), _BATCH_ROWS)
         return any(self._changed_share(read, slice(at, at + _BATCH_ROWS)) for at in starts)
 
@@ -101,7 +104,7 @@ def _draw(ids: IntArray, count: int) -> IntArray:
 
 
 def estimate_population(read: ReadVectors, members: IntArray) -> int:
-    """Estimate how many members of an index have a vector."""
+    """Estimate from a sample how many of the entities ``members`` have a vector."""
     sample = np.sort(_draw(members, _BATCH_ROWS // 2))
     return len(members) * len(read(sample)[0]) // len(sample)
 

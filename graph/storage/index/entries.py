@@ -1,10 +1,11 @@
 """The base class of all indexes.
 
-An ``Index`` makes keys, and roots share it. Each root has its own entries, for range indexes
-(``ranges.py``) and for search indexes (``search_entries.py``).
+An ``Index`` object computes index keys, and is shared between roots. The entries belong to each
+root: see ``ranges.py`` for range indexes and ``search_entries.py`` for search indexes.
 
-*Filling.* An index over many texts or vectors is filled by a thread (``index_upkeep.py``), since
-that takes seconds and writes must go on. A search waits until the index is complete (``wait``).
+*Filling.* An index over many texts or vectors is populated by a background thread
+(``index_upkeep.py``), since that takes seconds and must not block writes. A search waits until the
+index is complete (``wait``).
 """
 
 from __future__ import annotations
@@ -52,22 +53,22 @@ class Index:
         self.info = info
         self.single = len(info.properties) == 1
         self.unique = info.constraint is not None
-        self.size = 0  # the number of entities that a search index has been filled with
+        self.size = 0  # the number of entities added by the initial population so far
         self.filled = threading.Event()  # set once the initial population is complete
         self.filled.set()
         self.expected = 0  # an upper bound of the entries that the initial population will add
-        self.failure: BaseException | None = None  # why it could not be filled
+        self.failure: BaseException | None = None  # the error that stopped the population
         self.lacks_memory = False  # whether filling is paused for lack of memory
         self.is_stored = False  # whether the initial contents have been written to blocks
 
     # keys
 
     def key(self, values: Sequence[Any]) -> Key | None:
-        """The key of an entity with these values of the index's properties; None: no entry."""
+        """Compute the index key from an entity's indexed values; None if it gets no entry."""
         return None
 
     def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
-        """The key of each row; one column for each property of the index."""
+        """Compute the index key of each row. ``columns`` has a vector for each indexed property."""
         return [self.key((value,)) for value in columns[0].to_list()]
 
     # filling

@@ -1,11 +1,11 @@
 """Point indexes, in which a point is one term of a segment (``segments.py``).
 
-Terms have one width, and are sorted by coordinate system and first coordinate. So a box is a range
-of them, and a few comparisons of whole columns.
+Terms have a fixed width, and are sorted by coordinate system and first coordinate. So a bounding
+box lookup is a range scan, followed by a vectorized filter on the other coordinates.
 
-A distance is looked up as the box around it; on the globe that box is reckoned with a margin, may
-cross the 180th meridian, and has every longitude near a pole. The result is therefore a superset,
-and the caller rechecks each point.
+A distance lookup uses the bounding box of its circle. For geographic points that box has a safety
+margin, may cross the 180th meridian, and spans all longitudes near a pole. The result is therefore
+a superset, and the caller rechecks each point.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Box", "PointIndex", "box_around", "find_points"]
 
-# A term has the coordinate system, the first coordinate in a form that sorts, and the two others.
+# A point's term: its coordinate system, x encoded so that its bytes sort in order, then y and z.
 _TERM = struct.Struct(">BQdd")
 # A term as a page stores it, including the separator byte before it.
 _IN_PAGE = np.dtype([("before", "V10"), ("others", ">f8", 2)])
@@ -33,7 +33,8 @@ _SORTED_BYTES = 9
 # Slightly less than the radius used for distances, so that bounding boxes err on the large side.
 _EARTH_RADIUS_M = 6_378_000.0
 
-# The least and the greatest value of each coordinate; west may be greater than east on the globe.
+# A bounding box as (lower corner, upper corner). In a geographic box that crosses the 180th
+# meridian, west is greater than east.
 Box = tuple[Sequence[float], Sequence[float]]
 
 

@@ -113,7 +113,7 @@ def _bits_of(run: IndexRun, start: int, stop: int) -> npt.NDArray[np.uint64]:
 
 
 def _sequence_start(run: IndexRun) -> int:
-    """The first key of a run that has consecutive integers, each once; -1 for any other run.
+    """Return the run's first key if its keys are consecutive integers, otherwise -1.
 
     Most keys are serial numbers. Their position is known without a search, whose steps would each
     miss the processor's cache in a large index.
@@ -134,7 +134,7 @@ def _sequence_start(run: IndexRun) -> int:
 def _equal_integers(
     held: npt.NDArray[np.uint64], wanted: npt.NDArray[np.uint64]
 ) -> tuple[IntArray, IntArray]:
-    """The places in ``wanted`` and in ``held`` of all equal pairs. Both arrays ascend."""
+    """Join two sorted arrays: return the indexes in ``wanted`` and ``held`` of all equal pairs."""
     if not len(held):
         return _NO_IDS, _NO_IDS
     firsts = held.searchsorted(wanted)
@@ -147,7 +147,7 @@ def _equal_integers(
 
 
 def probes_of(keys: Sequence[bytes | None]) -> Iterator[Probes]:
-    """Yield one ``Probes`` for each width class among ``keys``. None keys are skipped."""
+    """Sort lookup keys into one ``Probes`` for each class of similar length. None is skipped."""
     filled = list(filter(None, keys))
     rows = None if len(filled) == len(keys) else np.flatnonzero(list(map(bool, keys)))
     for _, places, array in by_width_class(filled, ID_BYTES) if filled else ():
@@ -157,7 +157,7 @@ def probes_of(keys: Sequence[bytes | None]) -> Iterator[Probes]:
 
 
 def probes_of_numbers(numbers: npt.NDArray[np.float64]) -> Probes:
-    """Build the probes for the result of ``plain_numbers``."""
+    """Build sorted lookup keys from numbers in [0, 2^53), as ``plain_numbers`` returns them."""
     rows = np.arange(len(numbers))
     if (numbers[1:] < numbers[:-1]).any():
         rows = numbers.argsort()
@@ -167,7 +167,7 @@ def probes_of_numbers(numbers: npt.NDArray[np.float64]) -> Probes:
 
 
 def _ends(keys: ByteArray) -> ByteArray:
-    """Append ``END`` to each key, in a copy of the array, which has room for an id after each."""
+    """Return a copy of ``keys`` with ``END`` appended to each, in the space reserved for an id."""
     ends = keys.copy()
     cells = ends.view(np.uint8).reshape(len(keys), -1)
     if cells[:, -ID_BYTES - 1].all():

@@ -42,7 +42,7 @@ _CHANGED_SHARE = 0.125
 
 
 class _Incomplete(bytes):
-    """A key with null or NaN in it, which equals no other."""
+    """An index key that contains null or NaN, and so never counts as a duplicate."""
 
     __slots__ = ()
 
@@ -53,12 +53,12 @@ def complete(key: Key | None) -> bool:
 
 
 def complete_keys(keys: list[Any]) -> list[bytes]:
-    """The keys without null or NaN, which are the ones that uniqueness concerns."""
+    """Keep only the keys without null or NaN, to which uniqueness constraints apply."""
     return keys if set(map(type, keys)) == {bytes} else list(filter(complete, keys))
 
 
 class RangeIndex(Index):
-    """An index of kind ``range``, or that of a uniqueness constraint."""
+    """A range index. Uniqueness constraints are backed by one, too."""
 
     __slots__ = ("_estimate",)
 
@@ -90,7 +90,7 @@ class RangeIndex(Index):
         ]
 
     def set_distinct_keys(self, entries: SortedEntries, distinct: int) -> None:
-        """Take over an estimate that was made for ``entries`` earlier."""
+        """Restore a previously computed estimate of the distinct keys in ``entries``."""
         self._estimate = entries.changes, distinct
 
     def distinct_keys(self, entries: SortedEntries) -> int:
@@ -173,7 +173,7 @@ class RangeShape:
 
 
 def _side(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
-    """The range of the keys that are above, or (``upper``) below, a value."""
+    """Return the index key range for ``x > value``, or for ``x < value`` if ``upper`` is set."""
     rank = rank_of(value)
     least, most = type_range(rank)
     if rank in (semantics.LIST, semantics.MAP):

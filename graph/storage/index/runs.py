@@ -67,13 +67,13 @@ def entry_of(key: bytes, owner: int) -> bytes:
 
 
 def entries_of(keys: Sequence[bytes], owners: IntArray) -> list[bytes]:
-    """The entries for many pairs of key and id."""
+    """Build index entries in bulk, by appending each id in ``owners`` to its key."""
     ids = (2 * owners + 1).astype(">u8").view("S8").tolist()
     return list(map(add, keys, ids))
 
 
 def id_of(entry: bytes) -> int:
-    """The id in an entry that is not padded."""
+    """Extract the entity id from an index entry, which must not be padded."""
     return int.from_bytes(entry[-ID_BYTES:]) >> 1
 
 
@@ -102,7 +102,7 @@ def by_width_class(
 
 
 class Liveness:
-    """An immutable map of the entries of a run that have not been removed.
+    """Immutable flags that say which entries of an index run are live, that is, not removed.
 
     ``pages`` have one byte for each entry; ``occupied`` has one for each page, which is 0 if all
     its entries are dead.
@@ -138,7 +138,7 @@ class Liveness:
         return np.frombuffer(marks, np.bool_, stop - start, start - (first << _PAGE_BITS))
 
     def spans(self, start: int, stop: int) -> Iterator[range]:
-        """The live positions from ``start`` to before ``stop``, ascending."""
+        """Yield the ranges of live positions within ``range(start, stop)``, in ascending order."""
         while start < stop:
             number = self.occupied.find(1, start >> _PAGE_BITS)
             if number < 0:
@@ -153,7 +153,7 @@ class Liveness:
             start = base + (1 << _PAGE_BITS)
 
     def spans_backward(self, start: int, stop: int) -> Iterator[range]:
-        """The live positions from before ``stop`` down to ``start``."""
+        """Yield the ranges of live positions within ``range(start, stop)``, in descending order."""
         while start < stop:
             number = self.occupied.rfind(1, 0, ((stop - 1) >> _PAGE_BITS) + 1)
             if number < 0:
@@ -256,7 +256,7 @@ class IndexRun:
         return self.size * (self.width + 8) + len(self._fences) * (self.width + 48)
 
     def may_be_merged(self, other: IndexRun) -> bool:
-        """Whether there is memory for a merge with ``other``, which builds a run in the heap."""
+        """Whether there is enough memory to build the merged run of this one and ``other``."""
         return True
 
     def extended(self, other: IndexRun) -> IndexRun | None:
@@ -326,7 +326,7 @@ class IndexRun:
     # many entries
 
     def between(self, start: int, stop: int, live: Liveness | None) -> tuple[ByteArray, IntArray]:
-        """The entries from ``start`` to before ``stop``, and their ids."""
+        """Return the live entries in ``range(start, stop)``, and their entity ids."""
         entries, owners = self.entries[start:stop], self.owners[start:stop]
         if live is None:
             return entries, owners
@@ -334,13 +334,13 @@ class IndexRun:
         return entries[kept], owners[kept]
 
     def positions_of(self, entries: ByteArray, live: Liveness | None) -> IntArray:
-        """The positions of those of ``entries`` that are live in this run."""
+        """Look up ``entries`` in this run, and return the positions of the live matches."""
         places = np.minimum(places_of(self.entries, entries), self.size - 1)
         positions: IntArray = places[self.entries[places] == entries]
         return positions if live is None else positions[live.at(positions)]
 
     def segment_lasts(self) -> Sequence[bytes]:
-        """The last entry of each segment. A run in the heap is one segment."""
+        """The last entry of each segment. An in-memory run is a single segment."""
         return (self.last,)
 
     def segment(self, number: int, live: Liveness | None) -> tuple[IndexRun, Liveness | None]:
@@ -378,7 +378,7 @@ class IndexRun:
 
 
 def _find_aligned(block: bytes, begin: bytes, width: int) -> int:
-    """The offset of the first entry of a block that has this beginning, or -1."""
+    """Return the byte offset of the first entry in ``block`` with the prefix ``begin``, or -1."""
     offset = block.find(begin)
     while offset > 0 and offset % width:  # a match inside an entry
         offset = block.find(begin, offset + width - offset % width)
@@ -439,7 +439,7 @@ def _append(keys: ByteArray, suffixes: npt.NDArray[np.uint8]) -> None:
 
 
 def merged_ids(parts: list[tuple[ByteArray, IntArray]]) -> IntArray:
-    """The ids of several sorted arrays of entries, in the order of all their entries."""
+    """Merge sorted parts of (entries, ids), and return the ids in entry order."""
     if len(parts) == 1:
         return parts[0][1]
     parts = sorted(parts, key=lambda part: len(part[1]))

@@ -89,7 +89,7 @@ class LiveSegment(NamedTuple):
 
     @property
     def size_bytes(self) -> int:
-        """The live documents' share of the segment."""
+        """The segment's size in bytes, scaled by the fraction of its documents that are live."""
         return self.segment.size_bytes * self.size // self.segment.size
 
     def ids(self, places: IntArray | None = None) -> IntArray:
@@ -133,12 +133,15 @@ def _sums(lengths: Any) -> list[int]:
 
 
 def joined_ids(arrays: Iterable[IntArray]) -> IntArray:
-    """The ids in any of some arrays, ascending and distinct."""
+    """Return the sorted union of several arrays of ids."""
     return distinct(np.concatenate([_NO_IDS, *arrays]))
 
 
 class SearchIndex(Index):
-    """Makes the terms of a search index. Unless a subclass says otherwise, a key is one term."""
+    """The base class of text, point, full-text and vector indexes, which consist of segments.
+
+    By default, an entity's whole key is indexed as a single term.
+    """
 
     __slots__ = ()
 
@@ -150,7 +153,7 @@ class SearchIndex(Index):
     has_keys: ClassVar[bool] = True
 
     def enter(self, root: Contents, ids: IntArray, filling: Filling) -> int:
-        """Add the entries of some ascending ids to ``filling``, and return their number."""
+        """Index the entities with the sorted ``ids`` into ``filling``. Return the entry count."""
         keys = root.member_keys(self, ids)
         filling.add(self, keys, ids)
         return len(keys) - keys.count(None)
@@ -175,11 +178,11 @@ class SearchIndex(Index):
         return (_merged_part(parts),)
 
     def key_bytes(self, keys: Iterable[Any]) -> int:
-        """About how many bytes some keys have."""
+        """Estimate the total size of ``keys`` in bytes."""
         return sum(map(len, filter(None, keys)))
 
     def segment(self, ids: IntArray, keys: Sequence[Any]) -> Segment:
-        """Make a segment of ascending ids and their keys."""
+        """Build a segment from sorted entity ``ids`` and their index keys."""
         return built_of_keys(ids, keys)
 
     def holders(self, parts: Parts, key: Any) -> IntArray:
@@ -203,7 +206,7 @@ class StoredReads(Protocol):
 
 
 class Contents(StoredReads, Protocol):
-    """The methods of a root that a refresh uses."""
+    """The read methods of a root that are needed to bring a search index up to date."""
 
     def member_keys(self, index: Index, ids: IntArray) -> list[Key | None]: ...
 
@@ -298,7 +301,7 @@ class SearchEntries:
         return later
 
     def is_due(self, more: int = 0) -> bool:
-        """Whether a write must refresh the entries, now or after ``more`` changes."""
+        """Whether the pending changes, plus ``more``, are so large that a write must index them."""
         return self._pending + more >= _PENDING_MAX or self._pending_bytes >= _PENDING_BYTES_MAX
 
     def _since_refresh(self) -> tuple[Tree, list[int | IntArray]]:
@@ -309,12 +312,12 @@ class SearchEntries:
         return state, changes
 
     def recent_parts(self) -> Parts:
-        """The parts as of the last refresh. This reads no block."""
+        """Return the segments without indexing any pending changes. No block is read."""
         return self._since_refresh()[0].all_parts()
 
     @property
     def size_bytes(self) -> int:
-        """About the size of the live entries, whether they are mapped or not."""
+        """The approximate size of the live entries, both in memory and in mapped files."""
         return sum([part.size_bytes for part in self.recent_parts()], 2 * self._pending_bytes)
 
     def refreshed(

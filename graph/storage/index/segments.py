@@ -50,7 +50,8 @@ FREQUENCY_BITS: Final = 8
 FREQUENCY_MAX: Final = (1 << FREQUENCY_BITS) - 1
 # The byte before and after each term of a page. It never occurs in UTF-8.
 SEPARATOR: Final = b"\xff"
-# A page is verified as a whole at its first use. The postings of one term are never divided.
+# The target size of a page, which is verified as a whole on first use. A term's postings are never
+# split across pages.
 _PAGE_BYTES = 128 * 1024
 # The bits for a term's number within its page. 13 suffice, since a term takes at least 17 bytes.
 _NUMBER_MASK: Final = 2**13 - 1
@@ -161,9 +162,9 @@ class TermDictionary(NamedTuple):
 
 @dataclass(eq=False, slots=True, weakref_slot=True)
 class Segment:
-    """``size`` documents, with ids from ``first`` to ``last``.
+    """An immutable inverted index over ``size`` entities with ids from ``first`` to ``last``.
 
-    Its methods raise ``DamagedSegmentError``.
+    Its methods raise ``DamagedSegmentError`` if a page cannot be read.
     """
 
     size: int
@@ -194,7 +195,7 @@ class Segment:
         return view
 
     def documents(self) -> tuple[IntArray, Lengths]:
-        """The ids of the documents, and for each property a row with their numbers of terms."""
+        """Return the document ids, and a matrix of their term counts with a row per property."""
         return self._view(self.head, self._parse_documents)
 
     def _parse_documents(self, data: memoryview) -> tuple[IntArray, Lengths]:
@@ -225,7 +226,10 @@ class Segment:
 def built(
     ids: IntArray, fields: Iterable[Iterable[Sequence[T]]], encode: Callable[[T], bytes]
 ) -> Segment:
-    """Build a segment for ascending ``ids``. ``fields`` has the terms by property and document."""
+    """Build a segment for the sorted ``ids``.
+
+    ``fields`` yields, for each property, the list of terms of each document.
+    """
     lengths, dictionaries = [], []
     for documents in map(iter, fields):
         known = defaultdict[T, int](count().__next__)
@@ -245,7 +249,7 @@ def built(
 
 
 def built_of_keys(ids: IntArray, keys: Sequence[bytes]) -> Segment:
-    """Make a segment of ascending ids that have one term each."""
+    """Build a segment in which each of the sorted ``ids`` has its key as its only term."""
     places = np.fromiter(sorted(range(len(keys)), key=keys.__getitem__), np.int64, len(keys))
     terms = np.fromiter(keys, object, len(keys)).take(places)
     starts = _bounds(terms)

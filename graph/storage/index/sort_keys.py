@@ -140,12 +140,12 @@ def _integer(value: int, size: int) -> bytes:
 
 
 def string_prefix(text: str) -> bytes:
-    """The bytes with which the sort keys of all strings that start with ``text`` begin."""
+    """Return the common prefix of the sort keys of all strings that start with ``text``."""
     return _STRING + text.encode("utf-8", "surrogatepass").translate(_SHIFTED)
 
 
 def type_range(rank: int) -> tuple[bytes, bytes]:
-    """The bounds of the keys of one type; the upper one is exclusive. NaN is no number here."""
+    """Return the half-open range of the sort keys of one type. NaN is outside that of numbers."""
     return _TAGS[rank], _TAGS[rank + 1]
 
 
@@ -189,7 +189,7 @@ def plain_numbers(vector: Vector) -> npt.NDArray[np.float64] | None:
 
 
 def plain_number_keys(numbers: npt.NDArray[np.float64], room: int = 0) -> npt.NDArray[np.bytes_]:
-    """The keys of plain numbers, each followed by ``room`` zeros."""
+    """Encode numbers in [0, 2^53) as sort keys, each padded with ``room`` zero bytes."""
     keys = np.zeros(len(numbers), f"S{_NUMBER.itemsize + room}")
     fields = np.ndarray(len(keys), _NUMBER, keys, 0, keys.strides)
     fields["tag"], fields["float"], fields["rest"] = _POSITIVE, numbers.view(np.uint64), _NO_REST

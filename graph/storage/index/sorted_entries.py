@@ -132,7 +132,7 @@ class SortedEntries:
     # equality
 
     def ids_with(self, key: bytes, unique: bool = False) -> list[int]:
-        """The ids that have ``key``, ascending. ``unique``: there is at most one."""
+        """Return the sorted ids that have ``key``. With ``unique``, stop at the first match."""
         found: list[int] = []
         for run, live in self.parts:
             if key < run.last and (ids := run.ids_with(key, live)):
@@ -147,7 +147,7 @@ class SortedEntries:
         return found
 
     def lookup(self, keys: Sequence[bytes | None], unique: bool) -> tuple[IntArray, IntArray]:
-        """The ids that have each key, as (row, id) pairs in ascending order."""
+        """Look up many keys. Returns sorted parallel arrays of (index into ``keys``, entity id)."""
         if len(keys) <= _FEW_ENTRIES:
             rows: list[int] = []
             ids: list[int] = []
@@ -159,7 +159,7 @@ class SortedEntries:
         return self._probed(probes_of(keys), unique)
 
     def lookup_rows(self, columns: Sequence[Vector], unique: bool) -> tuple[IntArray, IntArray]:
-        """The same as ``lookup``, for the key that each row of some columns has."""
+        """Like ``lookup``, but build the keys from ``columns``, one for each indexed property."""
         is_long = len(columns) == 1 and len(columns[0]) > _FEW_ENTRIES
         if is_long and (numbers := plain_numbers(columns[0])) is not None:
             return self._probed([probes_of_numbers(numbers)], unique)
@@ -197,7 +197,7 @@ class SortedEntries:
         return count + sum([run.position(high) - run.position(low) for run, _ in self.parts])
 
     def walk(self, low: bytes, high: bytes, descending: bool = False) -> Iterator[int]:
-        """The ids of a range, one at a time."""
+        """Yield the entity ids of the entries from ``low`` to before ``high``, in index order."""
         return map(itemgetter(1), self.items(low, high, descending))
 
     def items(
@@ -222,7 +222,7 @@ class SortedEntries:
     def pages(
         self, low: bytes, high: bytes, descending: bool, sizes: Iterator[int]
     ) -> Iterator[IntArray]:
-        """The ids of a range in arrays, each about as long as the next of ``sizes``."""
+        """Yield the entity ids of a key range in batches. ``sizes`` gives their rough lengths."""
         size = next(sizes)
         if size <= 2 * _FEW_ENTRIES or self.count(low, high) <= 2 * _FEW_ENTRIES:
             items = self.items(low, high, descending)
@@ -347,7 +347,7 @@ def _live_count(part: Part) -> int:
 
 
 def _runs_of(entries: list[bytes]) -> Iterable[IndexRun]:
-    """A run for each width class among entries that ascend."""
+    """Convert sorted index entries into runs, one for each width class."""
     if not entries:
         return ()
     ids = np.frombuffer(b"".join([entry[-ID_BYTES:] for entry in entries]), dtype=">i8")

@@ -19,7 +19,7 @@ __all__ = ["TextIndex", "encoded", "find_strings"]
 
 
 def encoded(text: str) -> bytes:
-    """The term of a string. Terms compare as their strings do in Python."""
+    """Encode a string as an index term. The bytes sort in the same order as Python strings."""
     return text.encode("utf-8", "surrogatepass")
 
 

@@ -65,7 +65,7 @@ class InvertedLists(NamedTuple):
 
 
 class CodedVectors(NamedTuple):
-    """The body of a coded segment. ``records`` has a column for each vector."""
+    """The quantized vectors of a segment. ``records`` has a column for each vector."""
 
     records: Codes
     centre: Floats
@@ -107,11 +107,11 @@ class VectorSegment(Segment):
         return np.sort(self.coded().lists.rows[places], kind="stable").astype(np.int64)
 
     def plain(self) -> Floats:
-        """The vectors of a plain segment, as the rows of a matrix."""
+        """Return the vectors of an unquantized segment, as the rows of a matrix."""
         return self._view(self.body, self._parse_plain)
 
     def coded(self) -> CodedVectors:
-        """The body of a coded segment."""
+        """Return the binary codes, the centre and the inverted lists of a quantized segment."""
         return self._view(self.body, self._parse_coded)
 
     def _parse_plain(self, data: memoryview) -> Floats:
@@ -126,10 +126,10 @@ class VectorSegment(Segment):
 
 
 class SegmentBuilder:
-    """Makes segments of vectors that come in batches, by ascending ids.
+    """Builds vector segments from batches of vectors in ascending id order.
 
-    The segments are coded if there is a ``centre``, and plain otherwise. Coded segments get
-    inverted lists if there are ``centroids``, which come with their page.
+    The vectors are quantized (*coded*) if ``centre`` is given, and stored as floats otherwise.
+    Quantized segments get inverted lists if ``centroids`` is given, as (page, parsed contents).
     """
 
     def __init__(

@@ -61,7 +61,7 @@ COSINE, EUCLIDEAN = "COSINE", "EUCLIDEAN"
 
 # Vectors are read from a root in batches of this size, which bounds the memory of that work.
 BATCH_ROWS: Final = 256
-# An index of up to this many vectors has no codes, and its answers are exact.
+# An index with at most this many vectors is not quantized, and its searches are exact.
 _EXACT_ROWS_MAX = 8_192
 # Below this many vectors, or of dimensions, binary codes do not make a search faster.
 _CODED_ROWS_MIN = 256
@@ -83,7 +83,7 @@ _UNQUANTIZED_MARGIN: Final = 1.0
 
 
 def segment_of(part: LiveSegment) -> VectorSegment:
-    """The segment of a part of a vector index."""
+    """Return ``part.segment``, narrowed to the type ``VectorSegment``."""
     assert isinstance(part.segment, VectorSegment)
     return part.segment
 
@@ -133,7 +133,10 @@ class VectorIndex(SearchIndex):
     def read(
         self, root: StoredReads, ids: IntArray, checksums: IntArray | None = None
     ) -> Iterator[tuple[IntArray, Floats, npt.NDArray[Any]]]:
-        """Yield (ids, normalised vectors, stored vectors) for each dimension among ``ids``."""
+        """Read the vectors of ``ids``, grouped by their number of dimensions.
+
+        Yields (ids, normalised vectors, stored vectors) for each group.
+        """
         asked = self.info, self.info.properties[0], ids
         whole = root.stored_matrix(*asked, checksums)
         groups = _by_length(ids, root.stored_values(*asked)) if whole is None else [(ids, whole)]
@@ -210,7 +213,8 @@ class VectorIndex(SearchIndex):
             return None
         read = partial(self._read_length, root, length)
         alike = [part for part in others if segment_of(part).dimensions == length]
-        # The segments' sizes usually settle the question, without a scan of all members.
+        # First try the existing segments' sizes as the population. That usually finds reusable
+        # centroids without scanning all indexed entities.
         if found := _current_centroids(alike, read, len(ids) + sum([part.size for part in alike])):
             return found
         members = root.members_between(self.info, 0, sys.maxsize)
@@ -222,7 +226,10 @@ class VectorIndex(SearchIndex):
         return None if centroids is None else (SegmentPage(centroids.encode()), centroids)
 
     def _centres(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
-        """Return the median of a sample as the centre, for each vector length to be quantized."""
+        """Choose a quantization centre, the median of a sample, for each vector length.
+
+        Lengths whose vectors are not to be quantized are omitted.
+        """
         if len(ids) < _CODED_ROWS_MIN or root.live_max(self) <= _EXACT_ROWS_MAX:
             return {}
         # Sample at random, because a fixed stride could miss all entities that have a vector.
@@ -304,7 +311,7 @@ def _due_parts(ascending: list[LiveSegment], *, uses_codes: bool) -> list[LiveSe
 
 
 def _by_length(ids: IntArray, values: Sequence[Any]) -> list[tuple[IntArray, npt.NDArray[Any]]]:
-    """Stack the lists of numbers among stored values into a matrix for each length, with ids."""
+    """Group the numeric lists in ``values`` by length, and return (ids, matrix) for each group."""
     vectors = [np.asarray(value) if type(value) is array else numbers_of(value) for value in values]
     by_length = defaultdict[int, list[int]](list)
     for row, vector in enumerate(vectors):

@@ -1,9 +1,9 @@
-"""Full-text indexes: which entities have which words, and how well they answer a query.
+"""Full-text indexes: the postings of words, and their relevance scores.
 
-*Entries.* Each root has its own (``search_entries.py``), in which the words of a text are terms.
-So a search sees what its transaction sees, and a write is searchable at once.
-That is why this is not Tantivy: there a write is visible after a commit of the index, which takes
-tens of milliseconds, and then to everybody.
+*Entries.* Each root has its own entries (``search_entries.py``), whose terms are the words of a
+text. So a search sees what its transaction sees, and a write is searchable at once. Tantivy is not
+used for that reason: its writes become visible only after an index commit, which takes tens of
+milliseconds, and then to all readers.
 
 *Scores* are BM25 as Lucene computes it. Phrases are matched against the texts themselves, so no
 positions are kept.
@@ -88,7 +88,10 @@ class Postings(NamedTuple):
 
 
 class Field:
-    """Reads the terms of the property with the number ``place``, for one search."""
+    """Reads the postings of one indexed property during one search.
+
+    ``place`` is the property's position in the index definition.
+    """
 
     def __init__(self, parts: Parts, place: int) -> None:
         self._parts, self._place = parts, place
@@ -116,7 +119,7 @@ class Field:
         )
 
     def postings(self, term: str, among: IntArray | None = None) -> Postings:
-        """The documents that contain a term: all, or those among some ascending ids."""
+        """Return the live postings of ``term``, limited to the sorted ids ``among`` if given."""
         found = []
         for part, packed in self._locate(term):
             kept = packed
@@ -141,7 +144,7 @@ class Field:
         return joined.take(np.argsort(joined.ids, kind="stable"))
 
     def terms(self) -> Iterator[list[str]]:
-        """Yield a superset of the live terms, by page. A term repeats for each of its segments."""
+        """Yield the terms page by page, with repeats, and including those of dead documents."""
         for part in self._parts:
             for page, start, stop in part.segment.between(self._place):
                 yield _decoded(page.terms(start, stop))
@@ -167,7 +170,7 @@ class Field:
         return joined_ids(found)
 
     def rarity(self, documents: int) -> float:
-        """Lucene's inverse document frequency for a term that occurs in ``documents``."""
+        """Lucene's inverse document frequency (IDF), given how many ``documents`` have the term."""
         return math.log(1 + (self.documents - documents + 0.5) / (documents + 0.5))
 
     def weighed(self, postings: Postings, worth: float) -> Documents:

@@ -71,7 +71,7 @@ class _LegacyGroup(NamedTuple):
 
 
 class _LegacyPiece(NamedTuple):
-    """``size`` entries of one type, in a block or in a patch."""
+    """``size`` adjacency entries of one type in storage version 2, from a block or a patch."""
 
     type: int
     size: int
@@ -162,7 +162,7 @@ def _opened_group(parts: dict[int, StoredPart], shared: Shared) -> AdjacencyGrou
 
 
 def open_sides(topology: Topology, type_count: int, side_count: int, top: DirectoryReader) -> None:
-    """Give an empty topology the ``side_count`` adjacencies that ``top`` lists next."""
+    """Open the next ``side_count`` adjacencies in the directory ``top`` into an empty topology."""
     found: dict[tuple[int, int], dict[int, StoredPart]] = defaultdict(dict)
     for _ in range(side_count):
         place = top.number()
@@ -176,7 +176,7 @@ def open_sides(topology: Topology, type_count: int, side_count: int, top: Direct
 
 
 def adopt_sides(topology: Topology, source: BlockSource) -> None:
-    """Exchange the groups that have been written in version 2 for ones that read their blocks."""
+    """Replace in-memory groups that were written in version 2 by ones backed by their blocks."""
     for side in topology.sides():
         if not isinstance(side.groups, dict | PartMap):  # unopened, or still buffered
             continue
@@ -195,7 +195,9 @@ def _blocks_of(stored: _LegacyGroup) -> list[Block]:
 def write_sides(
     topology: Topology, table: RelationshipTable, type_count: int, sink: Sink
 ) -> Steps[Sides]:
-    """Give ``sink`` the runs and tails of a topology that nobody changes."""
+    """Write the adjacency lists to ``sink`` in version 2. ``topology`` must not change
+    meanwhile.
+    """
     sides: Sides = defaultdict(dict)
     for direction, side in enumerate(topology.sides()):
         for number, group in side.groups.copy().items():

@@ -58,7 +58,7 @@ class CatalogChange:
         return sum(map(len, self.added.values()))
 
     def encode(self) -> bytes:
-        """The bytes of the change, for the log and for snapshots."""
+        """Encode the change for the log and for snapshots."""
         head = _HEAD.pack(
             self.action, self.identity, self.time_ms, len(self.added), len(self.removed)
         )
@@ -68,7 +68,7 @@ class CatalogChange:
 
     @staticmethod
     def decode(data: bytes) -> CatalogChange:
-        """Read what ``encode`` has written. Raises ``CorruptionError``."""
+        """Decode the output of ``encode``. Raises ``CorruptionError``."""
         try:
             action, identity, time_ms, added, removed = _HEAD.unpack_from(data)
             count = 2 + removed + 2 * added
@@ -113,7 +113,7 @@ class StoredProjection:
 
 @dataclass(frozen=True, slots=True)
 class ProjectionCatalog:
-    """The projections of one database, by owner and name, in the order of their creation."""
+    """A database's projections, keyed by (owner, name), in the order of their creation."""
 
     entries: Mapping[tuple[str, str], StoredProjection] = field(default_factory=dict)
 

@@ -1,1 +1,1 @@
-"""The pieces of a root, and all that can be read from them."""
+"""The data structures of a root, and the methods that read them."""

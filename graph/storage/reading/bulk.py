@@ -128,14 +128,18 @@ class Reads(RootState):
         return all(h.size_bytes <= _SHORT_BYTES * h.count and not h.has_large for h in heaps)
 
     def rows_that_fit(self, ids: IntArray, *, of_nodes: bool) -> int:
-        """Return how many leading ``ids`` can have all their values decoded at once."""
+        """How many of the first ``ids`` fit into one batch, given the size of their large
+        values.
+        """
         table = self.node_columns if of_nodes else self.relationship_columns
         return len(table.trimmed(ids, None)[0])
 
     def rows_as_objects(
         self, ids: IntArray, keys: tuple[str, ...] | None, *, of_nodes: bool
     ) -> int:
-        """Return how many leading ``ids`` can have ``keys`` (None: all) decoded at once."""
+        """How many of the first ``ids`` fit into one batch when ``keys`` (None: all) are
+        decoded.
+        """
         table = self.node_columns if of_nodes else self.relationship_columns
         numbers = None if keys is None else (self.key_names.ids.get(key, -1) for key in keys)
         rows = table.rows_as_objects(ids, numbers)
@@ -168,10 +172,10 @@ class Reads(RootState):
     def nodes_holding(
         self, label: str | None, key: str, value: int | str
     ) -> Iterator[IntArray] | None:
-        """The nodes (with a label) whose property equals ``value``, ascending, in many pieces.
+        """Scan a column for the nodes with ``label`` (None: any) whose ``key`` equals ``value``.
 
-        Returns ``None`` if scanning the column is no faster than scanning the nodes, or is not
-        exact.
+        Returns an iterator over sorted batches of ids. Returns None if scanning the column is no
+        faster than scanning the nodes, or would not be exact.
         """
         number = self.key_names.ids.get(key)
         if number is None:
@@ -366,8 +370,11 @@ class Reads(RootState):
         return self.topology.matrix(self.table, direction, selection, share)
 
     def topology_version(self, types: tuple[str, ...] | None) -> object | None:
-        """A key for caches: roots that return the same one have the same relationships of these
-        types. It can be weakly referenced. A restricted view returns None."""
+        """Return a cache key that identifies the current relationships of ``types``.
+
+        Roots that return the same object have the same relationships of these types. The object can
+        be weakly referenced. A restricted view returns None.
+        """
         return self.topology.version(self._selection(types))
 
     def ends_have_label(self, matrix: AdjacencyMatrix, side: int, label: str, asked: int) -> bool:
@@ -396,7 +403,7 @@ class Reads(RootState):
     def degree_bounds(
         self, ids: IntArray, direction: str, types: tuple[str, ...] | None = None
     ) -> IntArray:
-        """An upper bound on each node's degree, for which no relationship is looked at."""
+        """A cheap upper bound on each node's degree, which may count deleted relationships."""
         selection, bounds = self._selection(types), np.zeros(len(ids), dtype=np.int64)
         count = self.topology.count(self.table, selection)
         for side in self.topology.sides(direction) if len(ids) and count else ():

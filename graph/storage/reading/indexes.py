@@ -1,7 +1,7 @@
 """Lookups in indexes.
 
-Every index has exactly the entries of the root that is asked. An ``IndexInfo``
-is only a description; the entries are found by its name in that root.
+Each root has its own, exact entries for every index. An ``IndexInfo`` only describes an index; its
+entries are looked up in the root by the index's name.
 """
 
 from __future__ import annotations
@@ -120,9 +120,10 @@ class IndexReads(Reads):
     def index_lookup(
         self, index: IndexInfo, values: Sequence[tuple[Any, ...]]
     ) -> tuple[IntArray, IntArray]:
-        """Members of a range index whose properties equal each probe, as (probe number, id) pairs.
+        """Look up each tuple of ``values`` in a range index.
 
-        Pairs are ordered by probe, then by id. A probe with a null (or NaN) finds nothing.
+        Returns parallel arrays of (index into ``values``, entity id), sorted in that order. A tuple
+        with a null or NaN matches nothing.
         """
         if len(values) >= _VECTOR_ROWS_MIN:
             columns = [
@@ -140,7 +141,7 @@ class IndexReads(Reads):
         return self.range_entries(index).lookup_rows(columns, index.constraint is not None)
 
     def index_lookup_one(self, index: IndexInfo, values: Sequence[Any]) -> list[int]:
-        """The ascending ids of an index's members whose properties equal ``values``."""
+        """Return the sorted ids of the entities whose indexed properties equal ``values``."""
         entries = self.ranges.get(index.name)
         if entries is None:
             owner = self.serving_index(index)
@@ -168,10 +169,10 @@ class IndexReads(Reads):
     def index_walk(
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any]
     ) -> Iterator[int]:
-        """The members in a range, in the order of the index and one at a time.
+        """Yield the entity ids in an index range one by one, in index order.
 
-        ``values`` are any Cypher values, as many as ``shape`` says. Later writes to this root do
-        not change the entries that are read.
+        ``values`` are the Cypher values for the bounds that ``shape`` describes. Later writes to
+        this root do not change the entries that are read.
         """
         low, high = shape.bounds(values)
         found = self.range_entries(index).walk(low, high, shape.descending)
@@ -184,7 +185,7 @@ class IndexReads(Reads):
     def index_pages(
         self, index: IndexInfo, shape: RangeShape, values: Sequence[Any], sizes: Iterator[int]
     ) -> Iterator[IntArray]:
-        """Yield the members in a range in arrays, sized roughly by ``sizes``. Some may be empty."""
+        """Like ``index_walk``, but yield arrays of roughly the given ``sizes``, possibly empty."""
         low, high = shape.bounds(values)
         found = self.range_entries(index).pages(low, high, shape.descending, sizes)
         if not shape.missing or low or not self._missing_count(index):
@@ -258,9 +259,9 @@ class IndexReads(Reads):
                 return
 
     def index_area(self, index: IndexInfo, system: Point, box: Box) -> IntArray:
-        """A superset of a point index's members that lie in ``box``, ascending.
+        """Return a sorted superset of the indexed entities whose points lie in ``box``.
 
-        ``system`` is any point of the coordinate system that is meant.
+        ``system`` is any point in the wanted coordinate system.
         """
         while True:
             with suppress(DamagedSegmentError):
@@ -303,15 +304,16 @@ class IndexReads(Reads):
     def scan_members(
         self, rule: IndexInfo | ConstraintInfo, start: int, limit: int
     ) -> tuple[IntArray, int | None]:
-        """Up to ``limit`` members from id ``start`` on, ascending, and where to go on (or None).
+        """Scan up to ``limit`` entities with the label or type of ``rule``, from id ``start`` on.
 
-        For an index on several labels or types, only the first one is scanned.
+        Returns their sorted ids, and the start of the next scan or None. For an index on several
+        labels or types, only the first one is scanned.
         """
         scan = self.scan_nodes if rule.entity == NODE else self.scan_relationships
         return scan(None if rule.label == ANY_TYPE else rule.label, start, limit)
 
     def members_between(self, info: IndexInfo, first: int, last: int) -> IntArray:
-        """The ascending members of an index with ids from ``first`` to ``last``."""
+        """Return the sorted ids from ``first`` to ``last`` that have an indexed label or type."""
         scan, found = self.scan_nodes if info.entity == NODE else self.scan_relationships, []
         for label in info.labels:
             start: int | None = first
@@ -321,7 +323,7 @@ class IndexReads(Reads):
         return joined_ids(found)
 
     def values_of(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> list[Vector]:
-        """Read the ``top_keys`` of an index or constraint for ``ids``, whatever their labels."""
+        """Read the top-level properties that ``rule`` covers, for ``ids`` with any labels."""
         read = self.node_property if rule.entity == NODE else self.relationship_property
         if isinstance(rule, IndexInfo) and rule.whole:
             held = self._columns_of(rule).texts(ids, self.key_names.names)
@@ -348,11 +350,11 @@ class IndexReads(Reads):
         return None if number is None else self._columns_of(rule)[number].matrix(ids, checksums)
 
     def _columns_of(self, rule: IndexInfo | ConstraintInfo) -> Properties:
-        """The node or relationship columns, as an index or constraint needs, by key number."""
+        """Return the property table of nodes or of relationships, whichever ``rule`` applies to."""
         return self.node_columns if rule.entity == NODE else self.relationship_columns
 
     def entry_key(self, index: Index, owner: int) -> Key | None:
-        """The key in ``index`` that an entity's properties give, whatever its labels."""
+        """Compute one entity's index key from its properties, regardless of its labels."""
         if index.info.whole:
             return self.entry_keys(index, np.array([owner], dtype=np.int64))[0]
         return index.key(self.indexed_values(index.info, owner))
@@ -394,7 +396,7 @@ class IndexReads(Reads):
         return values if info.label == ANY_TYPE else min(sum(map(count, info.labels)), values)
 
     def serving_index(self, info: IndexInfo) -> Index:
-        """The index that answers for ``info``. Raises ``SchemaError`` if it has been dropped."""
+        """Return the index that serves lookups for ``info``. Raises ``SchemaError`` if dropped."""
         index = self.schema.serving(info.name)
         if index is None:
             raise SchemaError(

@@ -1,8 +1,8 @@
-"""``GraphReads``: all that operators, generated code, procedures and algorithms read of a graph.
+"""``GraphReads``: the read interface for operators, generated code, procedures and algorithms.
 
-A ``Root`` implements it, and so do an ``Overlay`` and a restricted view. It has none of a root's
-pieces, so code that is typed with it cannot read past a user's restrictions or an overlay's
-changes. ``bulk.py``, ``indexes.py`` and ``single.py`` say what each method means.
+``Root``, ``Overlay`` and restricted views implement it. It exposes no internal storage, so code
+that is typed with it cannot bypass a user's restrictions or an overlay's changes. The methods are
+documented in ``bulk.py``, ``indexes.py`` and ``single.py``.
 """
 
 from __future__ import annotations
