@@ -121,7 +121,7 @@ class ExtremeAggregate(Aggregate):
     """``min`` and ``max`` in the total order of values; NaN is the greatest number."""
 
     class ExtremeState(AggregateState):
-        """The state of ``min`` or ``max``: each group's best value, in arrays if of one type."""
+        """Each group's current minimum or maximum. Numbers of one type are held in arrays."""
 
         __slots__ = ("best", "cells", "keys", "kind", "seen", "values")
 
@@ -190,7 +190,7 @@ class ExtremeAggregate(Aggregate):
         return True
 
     def _best_cells(self, pieces: list[_Cells]) -> _Cells:
-        """Reduce batches of temporal values to their distinct groups and each one's extreme."""
+        """Reduce batches of temporal values to (group numbers, each group's min or max)."""
         groups = np.concatenate([some for some, _ in pieces])
         cells = cast(TemporalVector, Vector.concat([some for _, some in pieces]))
         rows = np.arange(len(groups))
@@ -220,7 +220,7 @@ class ExtremeAggregate(Aggregate):
         return groups.take(rows), vector.take(rows)
 
     def _best_texts(self, groups: IntArray, vector: TextVector) -> tuple[IntArray, Vector]:
-        """The distinct groups, and the best string of each. Only distinct strings are compared."""
+        """Reduce strings to (group numbers, each group's min or max), skipping duplicates."""
         width = int(vector.codes.max()) + 1
         groups, codes = np.divmod(distinct(groups * width + vector.codes), width)
         firsts = np.flatnonzero(np.diff(groups, prepend=-1))
@@ -304,7 +304,7 @@ class ExtremeAggregate(Aggregate):
 
 
 class DistinctAggregate(Aggregate):
-    """An aggregate with DISTINCT, which passes each group's distinct values to another one."""
+    """Wraps an aggregate for DISTINCT, so that it sees each value only once per group."""
 
     class DistinctState(AggregateState):
         __slots__ = ("grouper", "inner")
@@ -346,14 +346,14 @@ class DistinctAggregate(Aggregate):
 
 
 class AggregateDefinition(NamedTuple):
-    """All that operators and rules know of an aggregate function.
+    """An aggregate's implementation, and the properties that the optimizer relies on.
 
     Attributes:
-        make: gives its form for vectors. A library's function has none here.
-        partials: the aggregates to take of each part of the rows, if it is decomposable. It then
-            also takes weights (``algebra/aggregates.py``).
-        merge: the aggregate that has those as its arguments, and gives the result.
-        ignores_order: the order of its values does not matter, but for the rounding of a sum.
+        make: creates the vectorized implementation. None for a library's aggregate.
+        partials: the partial aggregates to compute for each partition of the rows, if the function
+            is decomposable. Such a function also accepts row weights (``algebra/aggregates.py``).
+        merge: the aggregate that combines the partial results into the final result.
+        ignores_order: whether the input order is irrelevant, apart from the rounding of sums.
     """
 
     make: Callable[[], Aggregate] | None = None

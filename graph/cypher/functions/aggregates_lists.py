@@ -30,7 +30,8 @@ __all__ = ["CollectAggregate", "ListsState", "PercentileAggregate"]
 VALUE_BYTES = 48
 # The number of objects freed in one batch. For maps, that holds the GIL for about 5 ms.
 _FREED_AT_ONCE = 32_768
-# The number of small pieces that are merged into one, since each has a memory overhead.
+# Small batches of collected values are merged once this many have accumulated, since each batch has
+# a memory overhead.
 _SMALL_PIECES = 64
 
 

@@ -1,7 +1,7 @@
 """The numeric aggregates: sum, avg, stDev and stDevP.
 
-Sums of integers are exact: 64-bit accumulators while an upper bound of all partial sums says that
-they cannot overflow, Python integers from then on. ``sum`` adds floats in row order, and ``avg`` in
+Sums of integers are exact: they use 64-bit accumulators while an upper bound on the partial sums
+rules out overflow, and Python integers after that. ``sum`` adds floats in row order, and ``avg`` in
 double-double precision. Durations sum part by part. The deviation combines per-chunk means and
 squares (Chan, Golub, LeVeque 1979), which stays accurate where the sum of squares would not.
 
@@ -83,7 +83,8 @@ class SumState(AggregateState):
         self.integers: IntArray = np.zeros(0, dtype=np.int64)
         self.floats: FloatArray = np.zeros(0)
         self.errors: FloatArray | None = np.zeros(0) if precise else None
-        # Each group's arbitrary-precision sum, used once ``bound`` allows a 64-bit overflow.
+        # Each group's arbitrary-precision sum, used once ``bound`` shows that 64 bits might
+        # overflow.
         self.exact: dict[int, int] = {}
         self.bound = 0.0
         # Each group's sum of durations as (months, days, nanoseconds). These are plain integers,
@@ -220,13 +221,16 @@ class SumState(AggregateState):
 
 
 def _magnitude(data: IntArray) -> float:
-    """An upper bound on the sum of the absolute values. A large bound is computed tightly."""
+    """An upper bound on the sum of the absolute values.
+
+    A cheap bound is tried first. If that is large, the sum itself is computed in floats.
+    """
     rough = float(max(int(data.max()), -int(data.min()))) * len(data)
     return rough if rough < _ROUGH_SUM_MAX else float(np.abs(data.astype(np.float64)).sum())
 
 
 class SumAggregate(Aggregate):
-    """``sum(value)``: 0 for no values; an Integer unless a Float takes part."""
+    """``sum(value)``. It gives 0 for no values, and a Float if any value is a Float."""
 
     name = "sum"
 
@@ -259,7 +263,7 @@ class SumAggregate(Aggregate):
         if types <= {int}:
             return _sum(sum(values))
         if types == {float}:
-            # not sum(), which rounds differently from Python 3.12 on
+            # Avoid sum(), whose rounding changed in Python 3.12.
             return reduce(add, values, 0.0)
         return super().of_values(values)
 

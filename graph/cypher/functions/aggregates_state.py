@@ -49,7 +49,7 @@ class Aggregate:
     def update(
         self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
     ) -> None:
-        """Take in one chunk.
+        """Add one chunk's values to the state. ``groups[i]`` is the group of row ``i``.
 
         Raises:
             CypherTypeError, CypherArgumentError: a value the aggregate cannot take.
@@ -64,7 +64,7 @@ class Aggregate:
     def of_values(self, values: list[Any]) -> Any:
         """Aggregate a single group, given as a list of non-null values.
 
-        A subclass overrides this only to spare the common cases the fixed cost of NumPy.
+        A subclass overrides this only to avoid NumPy's fixed overhead in common cases.
         """
         state = self.create()
         self.update(state, np.zeros(len(values), dtype=np.int64), 1, [tighten(values)])
@@ -91,7 +91,7 @@ def add_counts(counts: IntArray, groups: IntArray) -> None:
 
 
 def present(groups: IntArray, vector: Vector) -> tuple[IntArray, Vector]:
-    """The rows whose value is not null."""
+    """Drop the rows whose value is null, and return the remaining groups and values."""
     if vector.kind < Kind.STRING:
         if vector.valid is None or vector.valid.all():
             return groups, Vector(vector.kind, vector.data)

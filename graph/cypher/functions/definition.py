@@ -46,7 +46,7 @@ ImplementationT = TypeVar("ImplementationT", bound=Implementation)
 
 @dataclass(frozen=True, slots=True)
 class Function:
-    """A built-in function. ``max_args`` ``None``: any number."""
+    """The definition of a scalar function. A ``max_args`` of None means no limit."""
 
     name: str
     min_args: int
@@ -75,7 +75,7 @@ Functions = Mapping[str, Function]
 
 
 class Family:
-    """The functions of one module, by name in lower case."""
+    """The functions of one module, keyed by lower-case name."""
 
     def __init__(self) -> None:
         self.functions: dict[str, Function] = {}

@@ -41,7 +41,7 @@ def admit(demand: Demand, arguments: Sequence[Any], context: Context) -> None:
     try:
         size_bytes = demand(*arguments)
     except (TypeError, AttributeError):
-        return  # the function itself says which argument is wrong
+        return  # the call itself will report the invalid argument
     if size_bytes > LARGE_VALUE:
         context.budget.expect(size_bytes)
 

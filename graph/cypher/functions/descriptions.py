@@ -3,8 +3,8 @@
     name(argument :: TYPE, optional = default :: TYPE) :: RESULT
         What it gives, in one or two lines.
 
-The signature is shown as it is written; names, types and defaults of the arguments are read from
-it, so that they cannot differ.
+The signature is shown as it is written; names, types and defaults of the arguments are parsed from
+it, so that they always agree with it.
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ _BETWEEN: Final = re.compile(r", (?!\d)| IN | WHERE |(?<=VARIABLE) = | \| (?=\w+
 
 @dataclass(frozen=True, slots=True)
 class Description:
-    """One signature of a function. ``replaced_by`` names what to use instead, if it is an older
-    spelling."""
+    """One signature of a function, with its documentation for SHOW FUNCTIONS.
+
+    For a deprecated function, ``replaced_by`` names its successor.
+    """
 
     category: str
     signature: str

@@ -1,7 +1,7 @@
-"""Sums with twice the digits of a float, as a float and its rounding error (Dekker 1971).
+"""Double-double arithmetic (Dekker 1971): a sum is held as a float plus its rounding error.
 
-Only 64-bit floats take part, so all processors get the same result; C's ``long double`` has 53, 64
-or 113 binary digits. The functions of two or three numbers take floats or arrays of them.
+Only 64-bit floats are used, so all processors get the same result. In contrast, C's ``long double``
+has 53, 64 or 113 bits of precision. The arithmetic functions accept floats or arrays of floats.
 """
 
 from __future__ import annotations

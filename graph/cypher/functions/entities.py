@@ -211,7 +211,7 @@ def properties(context: Context, value: Any) -> dict[str, Any] | None:
 
 
 def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    """The vectorized ``keys()``, which reads no value. Rows of one entity share their list."""
+    """The vectorized ``keys()``. It reads no property values, and builds one list per entity."""
     vector = arguments[0]
     if not _are_many_entities(vector, length):
         return None

@@ -34,7 +34,7 @@ FAMILY = Family()
 
 @FAMILY.add("@interpolate", 1, None)
 def interpolate(*parts: Any) -> str:
-    """The parts of ``s"Hello {name}!"``, joined."""
+    """Concatenate the parts of an interpolated string such as ``s"Hello {name}!"``."""
     text = "".join([to_string(part) for part in parts])
     if len(text) > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")
@@ -90,7 +90,7 @@ def map_of(pairs: Any) -> dict[str, Any]:
 
 @FAMILY.add("@project", 1)
 def subgraph(rows: Any) -> dict[str, Any]:
-    """The nodes and relationships in paths and lists, each once."""
+    """Collect the distinct nodes and relationships in paths and lists, for ``project()``."""
     nodes: dict[NodeRef, None] = {}
     edges: dict[RelationshipRef, None] = {}
     rest = [rows]

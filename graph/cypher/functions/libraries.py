@@ -18,7 +18,7 @@ __all__ = ["Declared", "Libraries", "load_libraries"]
 
 
 class Declared(Protocol):
-    """The scalar functions of one module, by names in lower case, and their descriptions."""
+    """A module's scalar functions, keyed by lower-case name, and their descriptions."""
 
     functions: dict[str, Function]
     descriptions: list[Description]

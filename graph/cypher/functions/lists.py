@@ -87,8 +87,10 @@ def tail(value: Any) -> list[Any]:
 
 @FAMILY.add("range", 2, 3, needs_context=True, vector=ranges)
 def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list[int]:
-    """The range includes both ends, and Floats are truncated. A step of 0 and arguments that are no
-    numbers are argument errors (openCypher TCK, List11)."""
+    """Return the integers from ``start`` to ``end`` inclusive. Float arguments are truncated.
+
+    A step of 0 or a non-numeric argument raises an argument error (openCypher TCK, List11).
+    """
     for value in (start, end, step):
         if type(value) not in (int, float):
             raise argument_error("range", f"expected an Integer but was {type_name(value)}.")
@@ -179,7 +181,7 @@ def least(value: Any) -> Any:
 
 @FAMILY.add("uniformSample", 2, needs_context=True, volatile=True)
 def uniform_sample(context: Context, value: Any, size: Any) -> list[Any] | None:
-    """Draws with replacement, as Memgraph does; null for an empty list."""
+    """Sample a list with replacement, as Memgraph does. An empty list gives null."""
     items = expect_list("uniformSample", value)
     count = expect_int("uniformSample", size)
     if count < 0:

@@ -1,5 +1,6 @@
-"""The functions to which Memgraph gives another meaning than Neo4j. Only the parser names them
-(``parser/dialect.py``).
+"""Memgraph's variants of the functions that behave differently in Neo4j.
+
+Only the parser generates calls of them (``parser/dialect.py``).
 
 Sources: Memgraph's manual, "Functions" and "Data types".
 """
@@ -28,13 +29,13 @@ _LETTERS: Final = {"t": True, "f": False}
 
 @FAMILY.add("@memgraph_timestamp", 0, 1, needs_context=True)
 def timestamp(context: Context, *value: Any) -> int:
-    """As ``timestamp``, in microseconds."""
+    """Like ``timestamp()``, but in microseconds instead of milliseconds."""
     return scalar.timestamp_in(1_000, context, *value)
 
 
 @FAMILY.add("@memgraph_round", 1)
 def round_number(value: Any) -> float:
-    """Ties go away from zero: -1.5 gives -2.0."""
+    """Round to a whole number, with ties away from zero: -1.5 gives -2.0."""
     number = float(expect_number("round", value))
     if not math.isfinite(number):
         return number
@@ -62,7 +63,7 @@ FAMILY.add("@memgraph_tobooleanlist", 1)(scalar.list_of("toBooleanList", to_bool
 
 @FAMILY.add("@memgraph_duration", 1)
 def balanced_duration(value: Any) -> Duration:
-    """A duration is a single amount of time in Memgraph, so 26 hours are a day and 2 hours."""
+    """Create a duration, normalized as in Memgraph: 26 hours become 1 day and 2 hours."""
     given = duration(value)
     if given.months:  # Memgraph's durations have no months
         return given

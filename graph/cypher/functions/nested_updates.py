@@ -1,4 +1,4 @@
-"""The functions into which the planner turns SET and REMOVE of a part of a property.
+"""Internal functions that implement SET and REMOVE on nested properties, such as ``n.a.b``.
 
 A *path* is the list of keys between a statement's variable and the map that it changes. Stored maps
 are never changed: each map along the path is copied.

@@ -1,5 +1,8 @@
-"""Numeric, logarithmic and trigonometric functions: IEEE 754 throughout, never an error for a
-number (the logarithm of a negative number is NaN)."""
+"""Numeric, logarithmic and trigonometric functions.
+
+They follow IEEE 754, so an argument outside the domain gives NaN instead of an error, as in
+``log(-1)``.
+"""
 
 from __future__ import annotations
 
@@ -135,7 +138,7 @@ def _exact(function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind) -> Ve
 
 
 def _each(function: Callable[[float], float]) -> VectorImplementation:
-    """Apply a C library function to a column, unless it rejects one of the numbers."""
+    """Vectorize a C library function. The result is None if the function rejects any input."""
 
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         column = arguments[0]

@@ -1,7 +1,7 @@
-"""Functions of lists for whole columns, where Python's equality and order are those of Cypher.
+"""Vectorized list functions for elements that Python compares in the same way as Cypher.
 
 That holds for integers, floats or strings of one type, without null and NaN. For equality it also
-holds for the ids of entities. So no element needs a key, a check of its type or a reference.
+holds for the ids of entities. Such elements need no sort keys, type checks or reference objects.
 """
 
 from __future__ import annotations

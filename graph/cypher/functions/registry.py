@@ -53,7 +53,7 @@ _MODULES = (
 )
 # Internal functions, whose calls only the parser and the planner generate.
 _HIDDEN = hidden.FAMILY, memgraph_dialect.FAMILY, nested_updates.FAMILY
-# The parser reads special forms, so they belong to no family.
+# The descriptions of the special forms. The parser handles these, so they belong to no family.
 _FORMS = {
     "List": """
 reduce(accumulator :: VARIABLE = initial :: ANY, variable :: VARIABLE IN list :: \
@@ -120,14 +120,14 @@ def is_known(name: str) -> bool:
 
 @cache
 def known_names(libraries: bool = True) -> frozenset[str]:
-    """Names, in lower case, of everything that may be called: aggregates and forms included."""
+    """The lower-case names of all functions, aggregates and special forms."""
     found = frozenset(name for name in _functions(libraries) if not name.startswith("@"))
     return found | AGGREGATES | FORMS
 
 
 @cache
 def arities(libraries: bool = True) -> Mapping[str, tuple[int, int | None]]:
-    """The least and the greatest number of arguments of each known name; ``None``: any number."""
+    """Map each function name to its (minimum, maximum) argument count. None means no limit."""
     found: dict[str, tuple[int, int | None]]
     found = {name: (0, None) for name in AGGREGATES if "." not in name}
     if libraries:
@@ -140,7 +140,7 @@ def arities(libraries: bool = True) -> Mapping[str, tuple[int, int | None]]:
 
 @cache
 def descriptions() -> tuple[Description, ...]:
-    """The descriptions for SHOW FUNCTIONS, by name."""
+    """The descriptions for SHOW FUNCTIONS, sorted by name."""
     found = read_descriptions("Aggregating", aggregates.DESCRIPTIONS)
     for category, text in _FORMS.items():
         found += read_descriptions(category, text)

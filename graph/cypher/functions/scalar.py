@@ -1,6 +1,6 @@
-"""Scalar functions that fit no other family: conversion, size, clock, identity of types.
+"""Miscellaneous scalar functions: conversions, sizes, the clock and type names.
 
-``coalesce`` and ``exists`` are forms of their own (``expressions.py``): they do not evaluate all
+``coalesce`` and ``exists`` are special forms (``expressions.py``), because they do not evaluate all
 their arguments.
 """
 
@@ -125,7 +125,7 @@ isEmpty(input :: STRING | LIST<ANY> | MAP) :: BOOLEAN
 
 _DIGITS = r"\d+(?:_\d+)*"
 _DECIMAL = re.compile(rf"([+-]?(?:{_DIGITS}(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d{{1,9}})?)")
-# A type suffix may follow a fraction or an exponent.
+# Matches a number with a fraction or an exponent and a type suffix, such as ``1.5f`` or ``1e3d``.
 _WITH_TYPE = re.compile(r"([+-]?(?:\d*\.\d+(?:[eE][+-]?\d{1,9})?|\d+[eE][+-]?\d{1,9}))[dDfF]")
 # Java's syntax of a double, which allows surrounding blanks and a type suffix.
 _NUMBER = re.compile(rf"\s*{_DECIMAL.pattern}[dDfF]?\s*", re.ASCII)
@@ -312,7 +312,7 @@ def sizes(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
 
 @FAMILY.add("size", 1, vector=sizes)
 def size(value: Any, name: str = "size") -> int:
-    """``size`` and ``length`` are one function, as in Memgraph."""
+    """Implement both ``size`` and ``length``, which accept the same types, as in Memgraph."""
     if isinstance(value, (str, list, dict, bytes, NumberVector)) or type(value) is tuple:
         return len(value)
     if isinstance(value, PathRef):
@@ -357,7 +357,7 @@ def value_type(value: Any) -> str:
 @FAMILY.add("assert", 1, 2, nulls=True, asserts=True)
 @prints
 def assert_true(value: Any, message: Any = None) -> bool:
-    """True if the expression is true; anything else ends the query."""
+    """Return true if ``value`` is true, and otherwise fail the query with ``message``."""
     if value is not True:
         raise argument_error("assert", str(message or "the expression is not true."))
     return True

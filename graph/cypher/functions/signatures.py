@@ -1,7 +1,7 @@
-"""The part of the function registry that declares types: of arguments and results.
+"""The static types of the arguments and results of functions.
 
-The analysis refuses calls by these signatures. The planner derives from them the type of a call,
-and whether it can fail. A function without an entry takes and returns anything, and can fail.
+The analysis type-checks calls against these signatures. The planner derives from them the type of a
+call, and whether it can fail. A function without an entry takes and returns anything, and can fail.
 """
 
 from __future__ import annotations
@@ -23,15 +23,15 @@ _ALWAYS: Final = frozenset({ANY})
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """What is known of a function's arguments and result before it runs.
+    """A function's static signature. A *family* is a type without its element type.
 
     Attributes:
         result: a kind, or a rule: ``first`` (the kind of the first argument), ``element`` (of its
             elements), ``list of first``, or ``common`` (what all arguments share).
         first: the families that the first argument may have.
         exact: the number of arguments, if only one number is allowed.
-        arguments: the families that each argument may have. A Float that comes as a parameter
-            where an Integer is needed is not seen here, and is cut when the function runs.
+        arguments: the families that each argument may have. A Float parameter in an Integer's
+            position passes this check, and is truncated at run time.
         total: a call cannot fail if all its arguments have one of these families.
         is_plain: the result holds no node or relationship, even if an argument does.
         is_size: the integers in the result of a total call have the kind ``SIZE``.
@@ -62,7 +62,7 @@ class Signature:
         """Whether a call with arguments of these kinds cannot fail."""
         if self.total == _ALWAYS:
             return True
-        # A call with three arguments can fail: it is ``range``, whose step may be 0.
+        # A call with three arguments is ``range`` with a step, which fails if the step is 0.
         return 0 < len(kinds) <= 2 and self.total.issuperset(map(family, kinds))
 
 

@@ -43,7 +43,7 @@ gds.similarity.pearson{_LISTS}
 
 
 def _numbers(name: str, value: Any) -> Sequence[Any]:
-    """The elements of an argument, which are numbers or null."""
+    """Return a list's or vector's elements, after checking that each is a number or null."""
     function = f"gds.similarity.{name}"
     items = (
         value.numbers().tolist() if type(value) is NumberVector else expect_list(function, value)
@@ -108,7 +108,7 @@ def jaccard(a: Any, b: Any) -> float:
 
 @FAMILY.add("gds.similarity.overlap", 2, nulls=True)
 def overlap(a: Any, b: Any) -> float:
-    """The number of distinct common values over the shorter list's length; 0 for an empty list."""
+    """Divide the number of distinct shared values by the shorter list's length; 0 if empty."""
     if a is None or b is None:
         return 0.0
     first, second = _bag("overlap", a), _bag("overlap", b)

@@ -1,7 +1,8 @@
 """Points and distances. Coordinate systems: cartesian and WGS 84, each in two and three dimensions.
 
-Distances on WGS 84 are great circles (haversine formula) on a sphere of 6,378,140 m, at the mean
-height of the two points where there is one, the difference of heights joined as by Pythagoras.
+Distances on WGS 84 are great circles (haversine formula) on a sphere of 6,378,140 m, or for 3D
+points, at their mean height above it. The difference in height is then added by the Pythagorean
+theorem.
 """
 
 from __future__ import annotations

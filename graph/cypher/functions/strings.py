@@ -224,8 +224,10 @@ def reverse(value: Any) -> Any:
 
 @FAMILY.add("split", 2, needs_context=True, vector=splits)
 def split(context: Context, value: Any, delimiter: Any) -> list[str] | None:
-    """Parts between delimiters; an empty delimiter gives the characters. Several delimiters may
-    be given as a list."""
+    """Split a string at a delimiter, or at any of a list of delimiters.
+
+    An empty delimiter splits the string into its characters.
+    """
     text = expect_string("split", value)
     if not text:
         return [""]

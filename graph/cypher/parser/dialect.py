@@ -1,8 +1,8 @@
-"""Memgraph's dialect: the texts that mean one thing in Neo4j, and another one in Memgraph.
+"""Memgraph's dialect: handles syntax whose semantics differ between Neo4j and Memgraph.
 
-The parser writes Memgraph's meaning into the tree, as calls of ``functions/memgraph_dialect.py``.
-So no later stage knows of dialects, and a plan has the dialect of the engine that has cached it.
-A text that names a version of Cypher has Neo4j's meaning, because Memgraph has no such prefix.
+The parser rewrites such syntax to calls of ``functions/memgraph_dialect.py``. So later stages are
+unaware of dialects, and a cached plan has the dialect of its engine. A statement with a Cypher
+version prefix always has Neo4j's semantics, because Memgraph has no such prefix.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _SHOWN: Final = {"indexes": "index info", "constraints": "constraint info"}
 
 
 def call_meaning(call: FunctionCall) -> FunctionCall:
-    """Give a call Memgraph's meaning, unless Memgraph would refuse its arguments."""
+    """Rewrite a function call to Memgraph's variant, unless Memgraph would refuse the call."""
     name, count = call.name, len(call.arguments)
     if name in MEMGRAPH_NAMES and not call.distinct and count in (1, name != "timestamp"):
         return replace(call, name=MEMGRAPH_NAMES[name])
@@ -43,7 +43,7 @@ def call_meaning(call: FunctionCall) -> FunctionCall:
 
 
 def _with_whole_clock(fields: Expression) -> Expression:
-    """Fill in the fields of a time of day that Memgraph lets a map leave out."""
+    """Default a missing hour, minute or second in a time's map literal to 0, as Memgraph does."""
     if not isinstance(fields, MapLiteral):
         return fields
     given = {key for key, _ in fields.items}
@@ -54,7 +54,10 @@ def _with_whole_clock(fields: Expression) -> Expression:
 
 
 def property_meaning(read: Property) -> Property:
-    """In Memgraph, ``time.microsecond`` counts within the millisecond, not within the second."""
+    """Rewrite ``x.microsecond`` to count within the millisecond, as Memgraph does.
+
+    In Neo4j, that field counts within the second.
+    """
     if read.key != "microsecond":
         return read
     return replace(read, subject=FunctionCall(_FIELDS, (read.subject,), position=read.position))

@@ -40,7 +40,7 @@ def nearest(word: str, known: Iterable[str]) -> str | None:
 
 
 def remedy(written: str) -> str:
-    """A suggestion for an unexpected token, to end a message with; empty if there is none."""
+    """Return a hint to append to the error for an unexpected token; empty if there is none."""
     word = written.upper()
     known = _REMEDIES.get(word)
     if known is not None:

@@ -1,7 +1,7 @@
 """Memgraph's ``DROP GRAPH``, as a query that removes triggers, the schema and the data in turn.
 
-Each step has its own transactions, and the data goes in batches. The privileges of all steps are
-checked before the first one.
+Each step has its own transactions, and the data is deleted in batches. The privileges of all steps
+are checked before the first one.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ __all__ = ["read_drop_graph"]
 
 
 def read_drop_graph(parser: TokenCursor, mode: Mode) -> Query | None:
-    """Read the statement if it is next."""
+    """Parse DROP GRAPH if it is next, and return the equivalent query."""
     at = parser.at
     if parser.kinds[at] != "DROP" or parser.values[at + 1].upper() != "GRAPH":
         return None

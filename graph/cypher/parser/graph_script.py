@@ -1,4 +1,4 @@
-"""A graph as Cypher statements that create it, for DUMP DATABASE and for files.
+"""Generates Cypher statements that recreate a graph, for DUMP DATABASE and for files.
 
 Nodes get a temporary label and number, by which relationships find them. Each statement is yielded
 as soon as it is complete, so memory does not grow with the graph.

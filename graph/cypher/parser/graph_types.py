@@ -36,7 +36,7 @@ _ACTIONS: Final = ("SET", "ADD", "ALTER", "DROP", "CLOSE", "OPEN")
 
 
 def read_graph_type_command(parser: Parser, mode: Mode) -> SchemaCommand | None:
-    """Read ALTER CURRENT GRAPH TYPE if it is next."""
+    """Parse ALTER CURRENT GRAPH TYPE if it is next."""
     begin = parser.at
     if not all(map(parser.accept_any, ("ALTER", "CURRENT", "GRAPH"))):
         parser.at = begin
@@ -51,7 +51,7 @@ def read_graph_type_command(parser: Parser, mode: Mode) -> SchemaCommand | None:
 
 
 class _Reference(NamedTuple):
-    """The text ``alias:Name =>``, of which each part may be missing, and its first token."""
+    """A parsed ``alias:Name =>``, in which each part is optional. ``at`` is its first token."""
 
     entity: str
     alias: str
@@ -61,7 +61,10 @@ class _Reference(NamedTuple):
 
 
 class _BodyReader:
-    """Reads the braces of a command. An alias may be used before its element type."""
+    """Parses the ``{ ... }`` body of ALTER CURRENT GRAPH TYPE.
+
+    An alias may be used before the element type that declares it.
+    """
 
     def __init__(self, parser: Parser, action: str) -> None:
         self._parser, self._action = parser, action
@@ -210,7 +213,7 @@ class _BodyReader:
         self._requirement(owner, name)
 
     def _requirement(self, owner: _Reference, name: str | None) -> str:
-        """Read the constraint after REQUIRE, and return its kind."""
+        """Parse the constraint after REQUIRE, and return its kind."""
         if not owner.alias:
             self._parser.error("REQUIRE needs an alias here, such as n in (n:Label)", at=owner.at)
         kind, keys, types = read_rule(self._parser, owner.entity, owner.alias)

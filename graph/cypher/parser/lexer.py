@@ -1,11 +1,11 @@
-"""Text to tokens, and offsets back to lines and columns.
+"""The lexer: splits query text into tokens, and maps offsets to lines and columns.
 
-One compiled expression reads the whole language; its named groups say what was found. Tokens
-are four parallel lists (kind, value, start, end), which Python fills and reads faster than a
-list of objects. The *kind* of a word is the word itself in upper case if it is a keyword, else
-``NAME``; the kind of a symbol is the symbol; the others are ``INTEGER FLOAT STRING PARAMETER
-BADNUMBER EOF``. Arrows are not tokens: ``<-`` means one thing in a pattern and another in
-``a<-1``, so ``<``, ``-`` and ``>`` stand alone and the parser puts them together.
+One regular expression matches all tokens, with a named group for each category. Tokens are four
+parallel lists (kind, value, start, end), which Python fills and reads faster than a list of
+objects. The *kind* of a word is the word itself in upper case if it is a keyword, else ``NAME``;
+the kind of a symbol is the symbol; the others are ``INTEGER FLOAT STRING PARAMETER BADNUMBER EOF``.
+Arrows are not tokens: ``<-`` means one thing in a pattern and another in ``a<-1``, so ``<``, ``-``
+and ``>`` stand alone and the parser puts them together.
 
 A malformed number becomes a token rather than an error. In ``{1a: 2}``, the more useful message is
 that no number may stand there. The parser reports a malformed number only where a number is
@@ -14,8 +14,8 @@ allowed.
 A string with expressions in it, ``s"Hello {name}!"``, becomes the tokens of a call,
 ``INTERPOLATE("Hello ", (name), "!")``, each at its own place in the text.
 
-Every quantifier of the expression that can run over more than one token is possessive, and it
-matches at every offset, so reading is linear in the length of the text whatever the text is.
+The regular expression matches at every offset, and each of its quantifiers that can span more than
+one token is possessive. So tokenizing takes linear time for any input.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ TEXT_CHARS_MAX: Final = 1 << 20
 
 INTEGER_MAX: Final = (1 << 63) - 1
 
-# How much of a long line an error message shows on either side of the place.
+# The number of characters that an error message quotes on each side of the error's position.
 _EXCERPT_CHARS: Final = 60
 
 
@@ -172,7 +172,7 @@ class Tokens:
 
 
 def tokenize(text: str) -> Tokens:
-    """Split ``text`` into tokens; the value of a string or parameter is still as written.
+    """Split ``text`` into tokens. Strings keep their quotes and escape sequences.
 
     :raises CypherSyntaxError: the text is too long, or has a character, string, comment or
         quoted name that cannot be read.
@@ -196,7 +196,7 @@ def tokenize(text: str) -> Tokens:
 
 
 def with_escapes_read(text: str) -> str:
-    """The text with characters in place of Unicode escapes outside strings, names and comments."""
+    """Decode the Unicode escapes that are outside strings, quoted names and comments."""
     if "\\u" not in text:
         return text
     return _ESCAPED_OUTSIDE.sub(lambda m: chr(int(m["code"], 16)) if m["code"] else m[0], text)
@@ -273,7 +273,7 @@ def _interpolated(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
 
 
 def _plain_part(tokens: Tokens, opened: list[_OpenString], start: int) -> int:
-    """Read an interpolated string up to its end or an expression; return the next offset."""
+    """Tokenize an interpolated string's next literal part, and return the offset after it."""
     text, quote = tokens.text, opened[-1].quote
     end = start
     while True:
@@ -380,7 +380,7 @@ def _unescape(match: re.Match[str]) -> str:
 
 
 def _quoted_name(value: str) -> str:
-    """The name in backquotes, in which ``\\u0061`` is the only escape."""
+    """Unquote a name in backquotes, and decode Unicode escapes such as ``\\u0061``."""
     name = value[1:-1].replace("``", "`")
     return _UNICODE.sub(_characters, name) if "\\u" in name else name
 
@@ -398,7 +398,8 @@ def _parameter_name(text: str, start: int, value: str) -> str:
         return value[1:]
     name = value[2:-1].replace("``", "`")
     if name.startswith(" "):
-        # "$ 0" is how the normaliser writes a lifted literal; a client must not forge one.
+        # ``normalise`` replaces literals with parameters such as "$ 0". A client must not forge
+        # one.
         raise syntax_error(text, start, "A parameter name cannot begin with a space")
     return name
 
@@ -432,15 +433,15 @@ def syntax_error(
     detail: str = "UnexpectedSyntax",
     code: str | None = None,
 ) -> CypherSyntaxError:
-    """A syntax error that shows the place at ``offset``."""
+    """Build a syntax error whose message points at ``offset`` in the text."""
     return CypherSyntaxError(f"{message} {locate(text, offset)}", detail=detail, code=code)
 
 
 def locate(text: str, offset: int) -> str:
-    """``(line L, column C (offset: O))``, the line of text in quotes, and a caret under the place.
+    """Format an error position: its line and column, an excerpt of the text, and a caret.
 
-    Lines and columns count from one, offsets from zero, all in characters. A long line is cut to
-    what surrounds the place.
+    The position reads ``(line L, column C (offset: O))``. Lines and columns count from one, and
+    offsets from zero, all in characters. A long line is truncated around the position.
     """
     offset = max(0, min(offset, len(text)))
     before = text[:offset].replace("\r\n", "\n").replace("\r", "\n")

@@ -1,4 +1,4 @@
-"""A statement's text without its values, for logs and statistics.
+"""Masks the literal values in a statement's text, for logs and statistics.
 
 The text is rebuilt from the lexer's tokens, so comments are left out, and a string is recognized
 in each spelling that the language has. Names of labels, properties and parameters stay.
@@ -34,7 +34,7 @@ def masked_text(text: str, masks: Mapping[str, str]) -> str:
     end = 0
     for kind, start, stop in zip(tokens.kinds[:-2], tokens.starts, tokens.ends, strict=False):
         space, end = " " if parts and start > end else "", stop
-        # A parameter whose name begins with a space is a literal that ``normalise`` has lifted.
+        # A parameter whose name begins with a space replaces a literal (see ``normalise``).
         mask = masks.get("STRING" if tokens.text.startswith("$ ", start) else kind)
         if kind in ("(", "[", "{"):
             brackets.append(kind)

@@ -1,4 +1,4 @@
-"""Lift literals out of a query text, so that texts that differ only in them share a plan.
+"""Replaces literals with parameters (*lifts* them), so that similar queries share a plan.
 
 ::
 
@@ -8,8 +8,8 @@
 
 It works on tokens, before any parsing, since it runs for every query and the parser only for new
 ones. A literal becomes the parameter ``$ 0``, ``$ 1`` ...: a name with a space, which no client can
-write in backquotes. The comment at the end tells the types, so that texts which share a key also
-share what analysis finds. What is not lifted, and why:
+write in backquotes. The appended comment encodes the literals' types, so that texts with the same
+cache key also have the same analysis. What is not lifted, and why:
 
 * Anything in WITH, RETURN and ORDER BY. The text of an item names its column. Also, an expression
   in ORDER BY, or in WHERE after DISTINCT or an aggregation, refers to a column if it equals that
@@ -91,7 +91,8 @@ _OPERAND_FOLLOWS: Final = frozenset(
     | {"||", "AND", "BY", "CONTAINS", "DELETE", "IN", "LIMIT", "OFFSET", "OR", "RETURN", "SET"}
     | {"SKIP", "UNWIND", "WHERE", "WITH", "XOR"}
 )
-# An operand usually follows these. In doubt a literal is not lifted, which is always safe.
+# An operand usually follows these keywords. If in doubt, a literal stays in the text, which is
+# always safe.
 _OPERAND_MAY_FOLLOW: Final = frozenset({"CASE", "DISTINCT", "ELSE", "NOT", "THEN", "WHEN"})
 _STAR_FOLLOWS: Final = frozenset({"DISTINCT", "RETURN", "WITH", "YIELD"})
 _OF_PROJECTION: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
@@ -186,12 +187,12 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
 
 
 def _row_count(written: str, before: str) -> int | None:
-    """The number after SKIP or LIMIT, if it is to be lifted."""
+    """Return a SKIP or LIMIT count that should become a parameter; else None."""
     return _integer(written) if before in _COUNTS and (before, written) != ("LIMIT", "1") else None
 
 
 def _word(word: str, before: str) -> str:
-    """Classify a word as context for the next token. A clause keyword may name a variable."""
+    """Return the word, or "a variable" if it is a clause keyword in an operand's position."""
     if word in _LIFTS_AFTER and (
         before in _OPERAND_FOLLOWS or (before in _OPERAND_MAY_FOLLOW and _LIFTS_AFTER[word])
     ):
@@ -236,10 +237,10 @@ def _string(written: str) -> str | None:
 
 
 def _number(written: str, before: str) -> int | float | None:
-    """The value of a number to lift; ``None`` for a bound of a range, or an invalid number.
+    """Return the value of a number that should become a parameter; else None.
 
-    A Float 0 after a minus sign is not lifted either: ``-0.0`` is negative zero, but ``-x`` is 0.0
-    for 0.0.
+    Invalid numbers and the bounds of a path's length stay in the text. So does a float zero after a
+    minus sign: ``-0.0`` is negative zero, whereas negating the parameter 0.0 gives 0.0.
     """
     if before in _HOPS_FOLLOW:
         return None

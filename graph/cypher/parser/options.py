@@ -37,7 +37,7 @@ _ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
 
 
 def read_options(parser: TokenCursor) -> tuple[str | None, str | None]:
-    """Read any ``CYPHER ...`` options, and return the version and the runtime that they ask for.
+    """Parse any ``CYPHER ...`` options, and return the requested version and runtime.
 
     Raises:
         CypherSyntaxError: there is no such version, option or value, or two exclude each other.

@@ -11,12 +11,12 @@ aggregates, what CREATE allows in a pattern) is left to ``analysis``.
     FOREACH (x IN list | updating clauses)
     CYPHER [5 | 25] [option=value ...]     5: WITH must stand between writing and reading
 
-The parser is one object in four layers, because patterns, expressions and clauses stand inside
-one another: ``TokenCursor`` (``base.py``), ``PatternParser``, ``ExpressionParser`` and ``Parser``.
-What stands at the top of a statement, or in one clause, is a function that gets the parser handed
-in: ``schema.py``, ``show.py``, ``clauses/load.py``, ``clauses/merge.py``, ``clauses/hints.py``,
-``types.py``, ``clauses/directives.py``, and ``commands/`` for statements about servers, users and
-transactions.
+The parser is one object in four layers, because patterns, expressions and clauses nest inside one
+another: ``TokenCursor`` (``base.py``), ``PatternParser``, ``ExpressionParser`` and ``Parser``.
+Top-level statements and individual clauses are parsed by functions that take the parser as an
+argument: ``schema.py``, ``show.py``, ``clauses/load.py``, ``clauses/merge.py``,
+``clauses/hints.py``, ``types.py``, ``clauses/directives.py``, and ``commands/`` for statements
+about servers, users and transactions.
 """
 
 from __future__ import annotations
@@ -116,7 +116,7 @@ _ORDERING: Final = frozenset({"LIMIT", "OFFSET", "ORDER", "SKIP"})
 
 
 class Parser(ExpressionParser):
-    """Reads clauses and statements."""
+    """Parses clauses and statements."""
 
     # A generated clause that must precede the last one read, for GROUP BY or SEARCH.
     _before: Clause | None = None
@@ -129,7 +129,7 @@ class Parser(ExpressionParser):
     partial = False  # a part of the statement has no USE clause
 
     def prefix(self) -> Mode:
-        """Read what may stand before any statement: CYPHER, EXPLAIN or PROFILE, and USE."""
+        """Parse the optional prefixes of a statement: CYPHER, EXPLAIN or PROFILE, and USE."""
         mode, begin = Mode.RUN, -1
         while self.at != begin:
             begin = self.at
@@ -163,7 +163,7 @@ class Parser(ExpressionParser):
         return statement
 
     def _with_directives(self, mode: Mode) -> Query:
-        """Read a query with Memgraph's directives before and after it."""
+        """Parse a query with Memgraph's directives before and after it."""
         rows = read_directives(self) if self.kinds[self.at] == "NAME" else None
         if self.kinds[self.at] == "USE" and self.at and self.values[0].upper() == "USING":
             self.error("Write USE before USING")
@@ -197,7 +197,7 @@ class Parser(ExpressionParser):
     # ------------------------------------------------------------------ before a query
 
     def options(self) -> None:
-        """Read ``CYPHER 5 runtime=slotted``.
+        """Parse ``CYPHER 5 runtime=slotted``.
 
         :raises CypherSyntaxError: there is no such version or option.
         """
@@ -209,7 +209,7 @@ class Parser(ExpressionParser):
     # ------------------------------------------------------------------ queries
 
     def query(self) -> Query:
-        """Read a subquery, which does not see the columns before an enclosing NEXT."""
+        """Parse a subquery, which does not see the columns before an enclosing NEXT."""
         # ``partial`` is restored, too, since a subquery inherits the enclosing query's USE.
         around = self._given, self.partial
         self._given = ()
@@ -255,7 +255,7 @@ class Parser(ExpressionParser):
         return Query(tuple(parts), tuple(union_all))
 
     def _union_part(self, *, may_choose: bool = False) -> Query:
-        """Read one part of a UNION: clauses, or ``{ query }`` with a UNION of its own."""
+        """Parse one part of a UNION: clauses, or ``{ query }`` with a UNION of its own."""
         read_use(self)
         has_use, partial, self.after_use = self.after_use, self.partial, False
         if self.accept("{"):
@@ -269,7 +269,7 @@ class Parser(ExpressionParser):
         return query
 
     def _conditional(self) -> Query:
-        """Read the rest of ``WHEN predicate THEN query ... ELSE query`` after the first WHEN."""
+        """Parse the rest of ``WHEN predicate THEN query ... ELSE query`` after the first WHEN."""
         position = self.starts[self.at - 1]
         predicates: list[Expression] = []
         branches: list[Query] = []
@@ -421,7 +421,7 @@ class Parser(ExpressionParser):
         return Projection(tuple(items), star, distinct, (), None, None)
 
     def _grouping_keys(self) -> list[Expression] | None:
-        """The keys after GROUP BY; None for ALL."""
+        """Parse the keys after GROUP BY. Return None for GROUP BY ALL."""
         if self.kinds[self.at] == "ALL" and self.kinds[self.at + 1] != "(":
             self.at += 1
             return None
@@ -445,7 +445,7 @@ class Parser(ExpressionParser):
         return replace(projection, order_by=tuple(order_by), skip=skip, limit=limit)
 
     def _ordering_alone(self, position: int) -> Clause:
-        """Read ORDER BY, SKIP or LIMIT between clauses, as if they followed ``WITH *``."""
+        """Parse ORDER BY, SKIP or LIMIT between clauses, as if they followed ``WITH *``."""
         self.at -= 1
         word = self.kinds[self.at]
         return With(self.ordering(_EVERYTHING), None, word, position=position)
@@ -496,7 +496,7 @@ class Parser(ExpressionParser):
         return CallProcedure(name, arguments, yields, where, all_columns, position=position)
 
     def yield_items(self) -> tuple[tuple[str, str], ...] | None:
-        """Read the items after YIELD, such as ``a, b AS c``; None for ``*``, empty for ``-``."""
+        """Parse YIELD items such as ``a, b AS c``. Return None for ``*``, and () for ``-``."""
         if self.accept("*"):
             return None
         if self.accept("-"):
@@ -615,7 +615,7 @@ class Parser(ExpressionParser):
     # ------------------------------------------------------------------ CALL
 
     def call(self, position: int) -> Clause:
-        """Read what follows CALL."""
+        """Parse what follows CALL."""
         if self.kinds[self.at] in ("{", "("):
             return self._subquery_call(position, False)
         begin = self.at
@@ -632,7 +632,7 @@ class Parser(ExpressionParser):
         return replace(call, name="@" + call.name) if differs else call
 
     def optional_call(self, position: int) -> Clause:
-        """Read what follows OPTIONAL CALL."""
+        """Parse what follows OPTIONAL CALL."""
         if self.kinds[self.at] in ("{", "("):
             return self._subquery_call(position, True)
         call = self._call_of_version(position)
@@ -741,7 +741,7 @@ class Parser(ExpressionParser):
         self.expect(")")
 
     def _on_error(self) -> tuple[str, bool]:
-        """Read ON ERROR, and return its action and whether a failed batch is retried first."""
+        """Parse ON ERROR, and return its action and whether a failed batch is retried first."""
         if not self.accept_word("ERROR"):
             self.fail("ERROR")
         words = ("CONTINUE", "BREAK", "FAIL")
@@ -763,7 +763,7 @@ class Parser(ExpressionParser):
     # ------------------------------------------------------------------ FOREACH
 
     def foreach(self, position: int) -> Clause:
-        """Read what follows FOREACH."""
+        """Parse what follows FOREACH."""
         self.expect("(")
         variable = self.name("a variable")
         self.expect("IN")
@@ -800,13 +800,13 @@ def parse(
     *,
     memgraph: bool = False,
 ) -> Statement | Command:
-    """The tree of one statement.
+    """Parse one statement into a syntax tree.
 
     :param text: one statement; a semicolon may follow it. At most ``lexer.TEXT_CHARS_MAX``
         characters.
-    :param own_functions: names of users' functions, in lower case, and what they are called in the
-        tree. They are never taken for forms of our own, such as ``project(path)``.
-    :param version: of Cypher, unless the text names one; empty: what either version allows.
+    :param own_functions: maps the lower-case names of user-defined functions to their names in the
+        tree. They never get the special syntax of a built-in, such as ``project(path)``.
+    :param version: the Cypher version if the text names none. Empty accepts both versions.
     :param memgraph: whether a text that names no version has Memgraph's meaning (``dialect.py``).
     :raises CypherSyntaxError: the text is no statement. The message says what was found and
         what was expected, and shows the place; ``detail`` is the openCypher TCK's name. A text

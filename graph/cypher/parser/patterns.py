@@ -106,9 +106,9 @@ def _at_most(condition: Lambda | None, hops: Parameter | None) -> Lambda | None:
 
 
 class PatternParser(TokenCursor):
-    """Reads patterns. ``ExpressionParser`` reads the expressions in them."""
+    """Parses patterns. ``ExpressionParser`` parses the expressions in them."""
 
-    # While a comprehension's WHERE is read: the token of the bar that ends it.
+    # While a comprehension's WHERE is parsed, the token index of the ``|`` that ends it.
     separator: int | None = None
     # The property map before a lambda, as in Memgraph's -[*BFS {open: true} (r, n | ...)]-.
     _before_lambda: Expression | None = None
@@ -117,20 +117,20 @@ class PatternParser(TokenCursor):
 
     @abstractmethod
     def expression(self) -> Expression:
-        """Read a whole expression."""
+        """Parse a whole expression."""
 
     @abstractmethod
     def map_literal(self) -> Expression:
-        """Read ``{key: value, ...}``."""
+        """Parse ``{key: value, ...}``."""
 
     @abstractmethod
     def climb(self, minimum: int) -> Expression:
-        """Read an expression."""
+        """Parse an expression whose operators have a precedence of at least ``minimum``."""
 
     # ------------------------------------------------------------------ label expressions
 
     def labels(self, what: str = LABEL) -> LabelTerm:
-        """Read a label expression with the colon or IS before it, which is next.
+        """Parse a label expression, including its leading colon or IS.
 
         :param what: ``LABEL`` or ``TYPE``. Only labels allow ``:A:B``, which means both labels.
         Only types allow ``:R|:S``, which means either type.
@@ -143,7 +143,7 @@ class PatternParser(TokenCursor):
         return self._colon_list(term, begin, what)
 
     def _colon_list(self, term: LabelTerm, begin: int, what: str) -> LabelTerm:
-        """Read the rest of a list such as ``:A:B``, whose first label is ``term``."""
+        """Parse the rest of a list such as ``:A:B``, whose first label is ``term``."""
         terms = [term]
         colons: list[int] = []
         while self.kinds[self.at] == ":":
@@ -171,7 +171,7 @@ class PatternParser(TokenCursor):
         return text + self.tokens.text[at : self.ends[self.at - 1]]
 
     def label_list(self, clause: str) -> tuple[tuple[str, ...], tuple[Expression, ...]]:
-        """Read the labels of SET or REMOVE after a colon or IS, both static and dynamic ones."""
+        """Parse the labels of SET or REMOVE after a colon or IS, both static and dynamic ones."""
         begin = self.at
         names: dict[str, None] = {}
         dynamic: list[Expression] = []
@@ -252,7 +252,7 @@ class PatternParser(TokenCursor):
         return NotLabel(term, position=position) if negated else term
 
     def _named_by_property(self) -> DynamicLabels:
-        """Read a dynamic label in Memgraph's form ``row.label``, which is ``$(row.label)``."""
+        """Parse a dynamic label in Memgraph's form ``row.label``, which is ``$(row.label)``."""
         position = self.starts[self.at]
         names: Expression = Variable(self.any_name("a variable"), position=position)
         while self.accept("."):
@@ -260,7 +260,7 @@ class PatternParser(TokenCursor):
         return DynamicLabels(names, True, position=position)
 
     def _dynamic(self) -> DynamicLabels:
-        """Read a dynamic label: ``$(names)``, ``$all(names)``, ``$any(names)``, or ``$name``."""
+        """Parse a dynamic label: ``$(names)``, ``$all(names)``, ``$any(names)``, or ``$name``."""
         at = self.at
         if self.kinds[at + 1] != "(" and (name := self.written_parameter()):  # as in Memgraph
             return DynamicLabels(name, True, position=name.position)
@@ -276,7 +276,7 @@ class PatternParser(TokenCursor):
         return DynamicLabels(names, word != "any", position=self.starts[at])
 
     def _separates(self) -> bool:
-        """Whether the bar that is next ends the WHERE of a comprehension."""
+        """Whether the next ``|`` ends a comprehension's WHERE, rather than joining labels."""
         if self.separator is None:
             return False
         follows = self.kinds[self.at + 1]
@@ -289,7 +289,7 @@ class PatternParser(TokenCursor):
     # ------------------------------------------------------------------ path searches
 
     def hops_and_search(self) -> tuple[Hops, Lambda | None, PathSearch | None]:
-        """Read the bounds, filter and search of a relationship, from its asterisk on."""
+        """Parse the bounds, filter and search of a relationship, from its asterisk on."""
         self.at += 1
         if advice := _OF_KUZU.get(self.values[self.at].upper()):
             self.error(f"Write this before the pattern instead: {advice}")
@@ -311,7 +311,7 @@ class PatternParser(TokenCursor):
         return bounds, _at_most(self._lambda("a filter", 3), most), None
 
     def _bound_as_parameter(self) -> Parameter | None:
-        """Read the upper bound in Memgraph's ``*..$n``. In ``*.. $n``, $n is the property map."""
+        """Parse the upper bound in Memgraph's ``*..$n``. In ``*.. $n``, $n is the property map."""
         at = self.at
         if self.kinds[at] != "PARAMETER":
             return None
@@ -352,7 +352,7 @@ class PatternParser(TokenCursor):
         return (None, high), self._lambda("a filter", 4), PathSearch(kind, weight, total)
 
     def _lambda(self, what: str, variables_max: int) -> Lambda | None:
-        """Read a lambda ``(relationship, node, path, weight | expression)`` if one is next."""
+        """Parse a lambda ``(relationship, node, path, weight | expression)`` if one is next."""
         begin = self.at
         if not self.accept("("):
             return None
@@ -401,9 +401,9 @@ class PatternParser(TokenCursor):
         return NodePattern(variable, labels, properties, test, where, position=position)
 
     def _variable_before(self, inside: frozenset[str]) -> str | None:
-        """Step over the variable of a node or relationship, if it has one.
+        """Consume and return the variable of a node or relationship pattern, if it has one.
 
-        :param inside: the tokens that may follow it. Before any other, a keyword is misplaced.
+        A reserved word counts as the variable only if one of the tokens ``inside`` follows it.
         """
         kind, follows = self.kinds[self.at], self.kinds[self.at + 1]
         if kind in RESERVED:
@@ -437,7 +437,7 @@ class PatternParser(TokenCursor):
         self.fail(*expected, "WHERE", "')'", meant=meant)
 
     def where_inside(self) -> Expression | None:
-        """The WHERE of a node or relationship pattern, if it has one."""
+        """Parse the optional WHERE inside a node or relationship pattern."""
         if not self.accept("WHERE"):
             return None
         if not self.depth:
@@ -524,7 +524,7 @@ class PatternParser(TokenCursor):
     # ------------------------------------------------------------------ paths
 
     def matched(self) -> tuple[PathPattern, ...]:
-        """Read the patterns of a MATCH, after REPEATABLE ELEMENTS or DIFFERENT RELATIONSHIPS."""
+        """Parse a MATCH's optional match mode, such as REPEATABLE ELEMENTS, and its patterns."""
         repeatable = self._match_mode()
         at = self.at
         paths = self.patterns()
@@ -548,7 +548,7 @@ class PatternParser(TokenCursor):
         return tuple(path if path.mode is mode else replace(path, mode=mode) for path in paths)
 
     def _match_mode(self) -> bool:
-        """Read the match mode, and return whether relationships may occur more than once."""
+        """Parse the match mode, and return whether relationships may occur more than once."""
         if self.kinds[self.at + 1] != "NAME":
             return False
         if self.accept_word("DIFFERENT"):
@@ -563,20 +563,20 @@ class PatternParser(TokenCursor):
         return False
 
     def patterns(self) -> tuple[PathPattern, ...]:
-        """Read one or more path patterns separated by commas."""
+        """Parse one or more path patterns separated by commas."""
         paths = [self.path()]
         while self.accept(","):
             paths.append(self.path())
         return tuple(paths)
 
     def _path_mode(self) -> PathMode | None:
-        """Read ``ACYCLIC``, ``TRAIL`` or ``WALK``, if one is next."""
+        """Parse ``ACYCLIC``, ``TRAIL`` or ``WALK``, if one is next."""
         mode = next((mode for mode in PathMode if self.accept_word(mode.value)), None)
         self._paths_word()
         return mode
 
     def path(self) -> PathPattern:
-        """Read one path pattern, with its variable, selector or ``shortestPath``."""
+        """Parse one path pattern, with its variable, selector or ``shortestPath``."""
         at = self.at
         variable = None
         if self.kinds[at] != "(" and self.kinds[at + 1 : at + 2] == ["="]:
@@ -596,7 +596,7 @@ class PatternParser(TokenCursor):
         return path if mode is None else replace(path, mode=mode)
 
     def shortest_path(self, variable: str | None, at: int, shortest: str) -> PathPattern:
-        """Read ``shortestPath(...)``, whose name is the next token."""
+        """Parse ``shortestPath(...)``, whose name is the next token."""
         self.at += 1
         self.expect("(")
         path = self.chain(None, at)
@@ -615,7 +615,7 @@ class PatternParser(TokenCursor):
     def chain(
         self, variable: str | None, at: int, selector: PathSelector | None = None
     ) -> PathPattern:
-        """Read a path: alternating nodes and relationships, and quantified paths."""
+        """Parse a path: alternating nodes and relationships, and quantified paths."""
         nodes: list[NodePattern] = []
         steps: Steps = []
         written = 0
@@ -660,14 +660,14 @@ class PatternParser(TokenCursor):
     # ------------------------------------------------------------------ repetition
 
     def _path_inside(self) -> bool:
-        """Whether a parenthesis is next that holds a path and not a node."""
+        """Whether the next token is a ``(`` that opens a path rather than a node."""
         kinds, at = self.kinds, self.at + 1
         if not self._open():
             return False
         return kinds[at] == "(" or (kinds[at] in ANY_NAMES and kinds[at + 1] == "=")
 
     def _repeated_after(self) -> bool:
-        """Whether a quantifier follows the parenthesis that is next."""
+        """Whether the parenthesized group that begins at the next token has a quantifier."""
         close = self.brackets.close.get(self.at)
         if close is None:
             return False
@@ -677,7 +677,7 @@ class PatternParser(TokenCursor):
     def _in_parentheses(
         self, variable: str | None, at: int, selector: PathSelector | None
     ) -> PathPattern:
-        """Read a whole path in parentheses, which may have a predicate of its own."""
+        """Parse a whole path in parentheses, which may have a predicate of its own."""
         begin = self.at
         path, where = self._inside()
         if self.kinds[self.at] in ("(", "-", "<"):
@@ -730,7 +730,7 @@ class PatternParser(TokenCursor):
         return QuantifiedPath(inner, hops, position=self.starts[at])
 
     def _quantified(self, step: RelationshipPattern) -> RelationshipPattern:
-        """The relationship with the quantifier that follows its arrow, if one does."""
+        """Parse an optional quantifier after a relationship's arrow, and add it to ``step``."""
         at = self.at
         hops = self._repetition()
         if hops is None:
@@ -750,7 +750,7 @@ class PatternParser(TokenCursor):
         )
 
     def _repetition(self) -> Bounds | None:
-        """Read a quantifier such as ``+``, ``*``, ``{2}`` or ``{1,3}``, if one is next."""
+        """Parse a quantifier such as ``+``, ``*``, ``{2}`` or ``{1,3}``, if one is next."""
         at = self.at
         bounds = _REPEATED.get(self.kinds[at])
         if bounds is not None:
@@ -777,7 +777,7 @@ class PatternParser(TokenCursor):
     # ------------------------------------------------------------------ selectors
 
     def _path_prefix(self) -> tuple[PathSelector | None, PathMode | None]:
-        """Read a path's selector and mode, such as ``ANY 2`` or ``ALL SHORTEST ACYCLIC``."""
+        """Parse a path's selector and mode, such as ``ANY 2`` or ``ALL SHORTEST ACYCLIC``."""
         at = self.at
         position = self.starts[at]
         one = Literal(1, position=position)
@@ -816,8 +816,8 @@ class PatternParser(TokenCursor):
     def pattern_follows(self, at: int) -> bool:
         """Whether the ``(`` at token ``at`` begins a pattern with a relationship.
 
-        The first node and the ends of the first relationship decide; ``(a)-[x]-(b)`` is taken as
-        a pattern, as the grammar of openCypher has it.
+        This looks only at the first node and at the delimiters of the first relationship. As in
+        openCypher's grammar, ``(a)-[x]-(b)`` is a pattern and not a subtraction.
         """
         kinds = self.kinds
         inside = kinds[at + 1]

@@ -84,7 +84,7 @@ _DUMP: Final = ["DUMP", "DATABASE"]  # as in Memgraph
 
 
 def read_schema_command(parser: Parser, mode: Mode) -> SchemaCommand | ShowCommand | None:
-    """Read a schema or SHOW command if one is next."""
+    """Parse a schema or SHOW command if one is next."""
     kind, follows = parser.kinds[parser.at], parser.kinds[parser.at + 1]
     if kind == "CREATE" and follows != "(" and parser.kinds[parser.at + 2] != "=":
         if follows == "CONSTRAINT":
@@ -119,7 +119,7 @@ def read_schema_command(parser: Parser, mode: Mode) -> SchemaCommand | ShowComma
 
 
 def _shown(parser: Parser, mode: Mode) -> ShowCommand | None:
-    """Read a SHOW command; none if SHOW is only the first clause of a query."""
+    """Parse a SHOW command. Return None if SHOW is only the first clause of a query."""
     begin = parser.at
     parser.at += 1
     command = read_show(parser, mode)
@@ -130,7 +130,7 @@ def _shown(parser: Parser, mode: Mode) -> ShowCommand | None:
 
 
 def _called_index(parser: Parser, mode: Mode) -> SchemaCommand | None:
-    """Read ``CALL db.index.vector.createNodeIndex(...)`` as a command that creates an index."""
+    """Parse ``CALL db.index.vector.createNodeIndex(...)`` as a command that creates an index."""
     words = [value.lower() for value in parser.values[parser.at + 1 : parser.at + 9]]
     if words[:-1] != ["db", ".", "index", ".", "vector", ".", words[6] if words[6:] else ""]:
         return None
@@ -209,7 +209,7 @@ def _create_index(parser: Parser, kind: str, mode: Mode) -> SchemaCommand:
 def _searched_index(
     parser: Parser, kind: str, name: str | Parameter | None, if_exists: bool, mode: Mode
 ) -> SchemaCommand:
-    """The rest of CREATE VECTOR INDEX and CREATE FULLTEXT INDEX."""
+    """Parse the rest of CREATE VECTOR INDEX or CREATE FULLTEXT INDEX."""
     entity, variable, labels = _entities(parser)
     parser.expect("ON")
     if kind == "fulltext":
@@ -246,7 +246,7 @@ def _searched_index(
 
 
 def _lookup(parser: Parser) -> str:
-    """Read the pattern of a lookup index, and return whether it is on nodes or relationships."""
+    """Parse the pattern of a lookup index, and return "node" or "relationship"."""
     at = parser.at
     path = parser.path()
     parser.expect("ON")
@@ -276,7 +276,7 @@ def _drop_index(parser: Parser, kind: str, mode: Mode) -> SchemaCommand:
 
 
 def _index_of_memgraph(parser: Parser, action: str, kind: str, mode: Mode) -> SchemaCommand:
-    """Read Memgraph's form of an index: ``ON :Label`` or ``ON :Label(a, b)``."""
+    """Parse Memgraph's form of an index: ``ON :Label`` or ``ON :Label(a, b)``."""
     label, properties = _place_of_memgraph(parser)
     if properties and kind == "range" and parser.accept("WITH"):
         _order_config(parser)
@@ -297,7 +297,7 @@ def _index_of_memgraph(parser: Parser, action: str, kind: str, mode: Mode) -> Sc
 
 
 def _order_config(parser: Parser) -> None:
-    """Step over ``CONFIG {"order": "DESC"}``. An index is read in both directions here."""
+    """Skip ``CONFIG {"order": "DESC"}``, since every range index is readable in both directions."""
     if not parser.accept_word("CONFIG"):
         parser.fail("CONFIG")
     for kind, words in (("{", ()), ("", ("ORDER",)), (":", ()), ("", ("ASC", "DESC")), ("}", ())):
@@ -308,7 +308,7 @@ def _order_config(parser: Parser) -> None:
 
 
 def _place_of_memgraph(parser: Parser) -> tuple[str, tuple[str, ...]]:
-    """``ON :Label(a, b)``: the label and the properties, of which there may be none."""
+    """Parse ``ON :Label`` or ``ON :Label(a, b)``, and return the label and the properties."""
     parser.expect("ON")
     parser.expect(":")
     label = parser.any_name("a label")
@@ -326,7 +326,7 @@ def _place_of_memgraph(parser: Parser) -> tuple[str, tuple[str, ...]]:
 def _named_index_of_memgraph(
     parser: Parser, kind: str, name: str | Parameter, mode: Mode
 ) -> SchemaCommand:
-    """Read Memgraph's named index: ``ON :Label(a, b)``, for vectors with ``WITH CONFIG {...}``."""
+    """Parse the rest of Memgraph's CREATE TEXT INDEX or CREATE VECTOR INDEX, starting at ON."""
     begin = parser.at
     label, properties = _place_of_memgraph(parser)
     options = None
@@ -352,7 +352,7 @@ def _named_index_of_memgraph(
 
 
 def _vector_config(parser: Parser) -> MapLiteral:
-    """Read Memgraph's ``WITH CONFIG {"dimension": 2, "metric": "cos"}`` as Neo4j's options.
+    """Parse Memgraph's ``WITH CONFIG {"dimension": 2, "metric": "cos"}`` as Neo4j's options.
 
     The capacity and the type of the numbers are ignored.
     """
@@ -385,7 +385,7 @@ def _vector_config(parser: Parser) -> MapLiteral:
 
 
 def read_options(parser: Parser, kind: str) -> None:
-    """Read and check the OPTIONS of an index, which have no effect here."""
+    """Parse and check the OPTIONS of an index, which have no effect here."""
     if not parser.accept_word("OPTIONS"):
         return
     at = parser.at
@@ -486,7 +486,7 @@ def _drop_constraint(parser: Parser, mode: Mode) -> SchemaCommand:
 def read_rule(
     parser: Parser, entity: str, variable: str
 ) -> tuple[str, tuple[str, ...], ValueType | None]:
-    """Read what a constraint requires: its kind, its properties and, if any, its type."""
+    """Parse a constraint's rule. Return its kind, its properties and any required type."""
     begin = parser.at
     if parser.accept("EXISTS"):
         return "exists", _one(parser, _property_list(parser, variable), begin), None
@@ -512,7 +512,7 @@ def read_rule(
 
 
 def read_uniqueness(parser: Parser, entity: str, *alternatives: str) -> str:
-    """Read ``[NODE | RELATIONSHIP] (UNIQUE | KEY)``, and return the kind of the constraint."""
+    """Parse ``[NODE | RELATIONSHIP] (UNIQUE | KEY)``, and return the kind of the constraint."""
     at = parser.at
     if parser.accept("NODE"):
         named = "node"
@@ -575,7 +575,7 @@ def _if_exists(parser: Parser) -> bool:
 
 
 def _entity(parser: Parser) -> tuple[str, str, str]:
-    """Read ``(n:Label)`` or ``()-[r:TYPE]-()``; return the entity kind, variable and name."""
+    """Parse ``(n:Label)`` or ``()-[r:TYPE]-()``; return the entity kind, variable and name."""
     at = parser.at
     entity, variable, labels = _entities(parser)
     if len(labels) != 1:
@@ -584,7 +584,7 @@ def _entity(parser: Parser) -> tuple[str, str, str]:
 
 
 def _entities(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
-    """Read ``(n:A|B)`` or ``()-[r:R|S]-()``; return the entity kind, variable and names."""
+    """Parse ``(n:A|B)`` or ``()-[r:R|S]-()``; return the entity kind, variable and names."""
     at = parser.at
     path = parser.path()
     nodes, relationships = path.nodes, path.relationships
@@ -606,7 +606,7 @@ def _entities(parser: Parser) -> tuple[str, str, tuple[str, ...]]:
 def _property_list(
     parser: Parser, variable: str, brackets: tuple[str, str] = ("(", ")"), what: str = "index"
 ) -> tuple[str, ...]:
-    """Read property names, written ``(n.a, n.b)`` or in other brackets."""
+    """Parse property names, written ``(n.a, n.b)`` or in other brackets."""
     opening, closing = brackets
     parser.expect(opening)
     keys = [_property_of(parser, variable)]

@@ -1,8 +1,8 @@
 """Scripts: several statements in one text, each ended by a semicolon.
 
 ``ScriptReader`` takes a script in pieces, so a file of any size is split in little memory. It finds
-the semicolons with the lexer's own expression. So those in strings, comments, quoted names and
-``s"... {expressions} ..."`` end nothing.
+the semicolons with the lexer's regular expression, so it ignores those in strings, comments, quoted
+names and ``s"... {expressions} ..."``.
 
 A line that begins with a colon where a statement could begin is a command to the program that
 reads the script (``:param x => 1``), as in cypher-shell. It ends with the line. Neo4j Browser's
@@ -29,7 +29,7 @@ _LONG_CHARS: Final = 1 << 16
 
 @dataclass(frozen=True, slots=True)
 class ScriptStatement:
-    """A statement without its semicolon, or a command with its colon."""
+    """A script's statement, without its semicolon, or a shell command such as ``:begin``."""
 
     text: str
     line: int  # the line of its first token, counting from 1
@@ -45,18 +45,18 @@ class ScriptReader:
     def __init__(self) -> None:
         self._text = ""
         self._line = 1  # the line of the first character of ``_text``
-        self._begin = -1  # the offset of the open statement's first token; -1 before it
+        self._begin = -1  # the offset of the unfinished statement; -1 if there is none
         self._position = 0  # the offset up to which ``_text`` was read
         self._enough = 0  # the length at which an unclosed string is scanned again
 
     @property
     def open_text(self) -> str:
-        """What follows the last complete statement; empty if that is only space and comments."""
+        """The text of the unfinished statement; empty if there are only spaces and comments."""
         return self._text[self._begin :] if self._begin >= 0 else ""
 
     @property
     def open_line(self) -> int:
-        """The line in which the open statement begins."""
+        """The line on which the unfinished statement begins."""
         return self._line_of(max(self._begin, 0))
 
     def feed(self, text: str) -> Iterator[ScriptStatement]:
@@ -115,7 +115,7 @@ class ScriptReader:
         self._forget(position)
 
     def _forget(self, position: int) -> None:
-        """Drop the text before the open statement."""
+        """Discard the buffered text that precedes the unfinished statement."""
         kept = self._begin if self._begin >= 0 else position
         self._line = self._line_of(kept)
         self._text = self._text[kept:]

@@ -131,7 +131,7 @@ _RULES: Final = {
 
 
 def read_show(parser: Parser, mode: Mode) -> ShowCommand:
-    """Read what follows SHOW."""
+    """Parse what follows SHOW."""
     what, types = _what(parser)
     names = _names(parser, what)
     return replace(read_selection(parser, what, mode), types=types, names=names)
@@ -140,7 +140,7 @@ def read_show(parser: Parser, mode: Mode) -> ShowCommand:
 def read_selection(
     parser: Parser, what: str, mode: Mode, earlier: Collection[str] = ()
 ) -> ShowCommand:
-    """Read the YIELD, WHERE and RETURN that choose among the rows of a command.
+    """Parse the YIELD, WHERE and RETURN that filter and project a command's rows.
 
     ``earlier`` are the variables that commands before this one have yielded.
     """
@@ -169,7 +169,7 @@ def read_selection(
 
 
 def read_show_clause(parser: Parser, position: int) -> CallProcedure:
-    """Read SHOW as a clause of a query: ``SHOW INDEXES YIELD name WHERE ...``."""
+    """Parse SHOW as a clause of a query: ``SHOW INDEXES YIELD name WHERE ...``."""
     begin = parser.at
     what, types = _what(parser)
     names = _names(parser, what)
@@ -212,7 +212,7 @@ def shown_rows(
 
 
 def _names(parser: Parser, what: str) -> tuple[Expression, ...]:
-    """Read the optional names of the rows to show: strings, or lists of strings."""
+    """Parse the optional names of the rows to show: strings, or lists of strings."""
     at, kind = parser.at, parser.kinds[parser.at]
     if what not in ("settings", *CHOSEN_BY) or kind in (*_ENDS, *_FOLLOWING, "EOF", ";"):
         return ()
@@ -226,7 +226,7 @@ def _names(parser: Parser, what: str) -> tuple[Expression, ...]:
 
 
 def _what(parser: Parser) -> tuple[str, tuple[str, ...]]:
-    """Read the words after SHOW, and return what is to be shown and its types."""
+    """Parse the words after SHOW. Return the listing's name, and the types to filter it by."""
     begin = parser.at
     words: list[str] = []
     while parser.kinds[parser.at] in ANY_NAMES and len(words) < _WORDS_MAX:

@@ -34,7 +34,7 @@ _PROCEDURES: Final = {"ALTER": ALTER_TRIGGER, "CREATE": CREATE_TRIGGER, "DROP": 
 
 
 def read_trigger_command(parser: Parser, mode: Mode) -> Query | None:
-    """Read CREATE, ALTER or DROP TRIGGER if one is next."""
+    """Parse CREATE, ALTER or DROP TRIGGER if one is next."""
     begin = parser.at
     verb = next(filter(parser.accept_any, _PROCEDURES), None)
     if verb is None:
@@ -55,7 +55,7 @@ def read_trigger_command(parser: Parser, mode: Mode) -> Query | None:
 
 
 def _definition(parser: Parser) -> tuple[str, str, str, bool, bool]:
-    """Read the rest of CREATE TRIGGER, as the first fields of a ``TriggerDefinition``."""
+    """Parse the rest of CREATE TRIGGER, as the first fields of a ``TriggerDefinition``."""
     security = _one_of(parser, "DEFINER", "INVOKER") if parser.accept_any("SECURITY") else ""
     entity = event = ""
     if parser.accept_any("ON"):
@@ -72,7 +72,7 @@ def _definition(parser: Parser) -> tuple[str, str, str, bool, bool]:
 
 
 def _alteration(parser: Parser) -> str:
-    """Read the rest of ALTER TRIGGER, and return OWNER, BACKLOG or ERRORS."""
+    """Parse the rest of ALTER TRIGGER, and return OWNER, BACKLOG or ERRORS."""
     if _one_of(parser, "OWNER", "DISCARD") == "DISCARD":
         return _one_of(parser, "BACKLOG", "ERRORS")
     for word in ("TO", "CURRENT", "USER"):

@@ -28,7 +28,10 @@ _TIME: Final = re.compile(r"([01]?[0-9]|2[0-3]):([0-5][0-9])(?::([0-5][0-9]))?")
 
 
 def read_ttl_command(parser: Parser, mode: Mode) -> SchemaCommand | None:
-    """Read a command if one is next. Its options may have ``every``, in seconds, and ``at``."""
+    """Parse ENABLE, STOP or DISABLE TTL if one is next.
+
+    The command's options may have the keys ``every``, in seconds, and ``at``.
+    """
     action = _ACTIONS.get(parser.values[parser.at].upper())
     if action is None or parser.kinds[parser.at] != "NAME":
         return None

@@ -68,10 +68,9 @@ _ANY: Final = ValueType((TypeName("ANY"),))
 
 
 def read_type(cursor: TokenCursor) -> ValueType:
-    """Read the type that is next.
+    """Parse a value type, such as ``INTEGER | LIST<STRING>``.
 
-    :raises CypherSyntaxError: there is none, with a caret where it should be; or only some types
-        of a union are NOT NULL.
+    Raises ``CypherSyntaxError`` if no type is next, or if only some types of a union are NOT NULL.
     """
     begin = cursor.at
     found = _one(cursor)
@@ -95,7 +94,7 @@ def read_type(cursor: TokenCursor) -> ValueType:
 
 
 def _one(cursor: TokenCursor) -> tuple[TypeName, ...] | None:
-    """Read one member of a union of types, or a bracketed union; None if none is next."""
+    """Parse one member of a union of types, or a bracketed union; None if none is next."""
     name = _known(cursor)
     if name is None:
         return None
@@ -123,7 +122,7 @@ def _one(cursor: TokenCursor) -> tuple[TypeName, ...] | None:
 
 
 def _vector(cursor: TokenCursor) -> TypeName:
-    """Read the coordinate type and the dimension that may follow VECTOR."""
+    """Parse the coordinate type and the dimension that may follow VECTOR."""
     coordinates: str | None = None
     dimension: int | None = None
     if cursor.accept("<"):
@@ -149,7 +148,7 @@ def read_coordinates(cursor: TokenCursor) -> str | None:
 
 
 def _known(cursor: TokenCursor) -> str | None:
-    """Step over the longest name of a type that is next."""
+    """Consume the longest matching type name, and return its canonical form, or None."""
     words = []
     for at in range(cursor.at, cursor.at + _WORDS_MAX):
         word = _word(cursor, at)
@@ -166,14 +165,14 @@ def _known(cursor: TokenCursor) -> str | None:
 
 
 def _word(cursor: TokenCursor, at: int) -> str | None:
-    """The word at a place in upper case; None for a symbol, the end, or a name in backquotes."""
+    """Return token ``at`` in upper case if it is an unquoted word; else None."""
     if cursor.kinds[at] not in ANY_NAMES or cursor.tokens.text[cursor.starts[at]] == "`":
         return None
     return cursor.values[at].upper()
 
 
 def accept_not_null(cursor: TokenCursor) -> bool:
-    """Step over NOT NULL, or the ``!`` that means it, if one is next."""
+    """Consume NOT NULL, or the ``!`` that means it, if one is next."""
     if cursor.accept("!"):
         return True
     if cursor.kinds[cursor.at] == "NOT" and cursor.kinds[cursor.at + 1] == "NULL":

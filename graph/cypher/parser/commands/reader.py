@@ -26,11 +26,11 @@ _IN_BARE_NAMES: Final = ANY_NAMES | {"INTEGER", "FLOAT", "BADNUMBER", "-", "."}
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """One way in which a command begins.
+    """The grammar of one command: its leading keywords, and a function that parses the rest.
 
-    ``keywords`` are its first words; ``A|B`` is a choice, and ``[A|B]`` may be left out. ``read``
-    reads what follows them, or returns None if the statement is a query after all. ``usage`` is
-    shown with an error. If the form is ``secret``, no error quotes the text.
+    In ``keywords``, ``A|B`` is a choice, and ``[A|B]`` is optional. ``read`` parses what follows
+    them, or returns None if the statement turns out to be a query. ``usage`` is shown with an
+    error. If the form is ``secret``, no error quotes the text, which may hold a password.
     """
 
     keywords: str
@@ -44,7 +44,7 @@ class UnquotedError(CypherSyntaxError):
 
 
 def spellings(keywords: str) -> Iterator[tuple[str, ...]]:
-    """Yield each way to write keywords in which ``A|B`` is a choice, and ``[A|B]`` is optional."""
+    """Expand a keyword pattern into all its spellings. ``A|B`` is a choice, ``[A|B]`` optional."""
     choices = [word.replace("[", "|").rstrip("]").split("|") for word in keywords.split()]
     return (tuple(filter(None, words)) for words in product(*choices))
 
@@ -64,7 +64,7 @@ def word_at(tokens: Tokens, at: int) -> str:
 
 
 class CommandReader:
-    """Reads the rest of a command that began with ``keywords``."""
+    """Parses the rest of a command that began with ``keywords``."""
 
     def __init__(self, parser: Parser, form: Form, keywords: tuple[str, ...]) -> None:
         self.parser = parser
@@ -80,7 +80,7 @@ class CommandReader:
         return word_at(self.parser.tokens, self.parser.at) in choices
 
     def accept(self, words: str) -> bool:
-        """Step over these words if all of them are next."""
+        """Consume the space-separated ``words`` if all are next, and return whether they were."""
         parser, wanted = self.parser, words.split()
         if any(word_at(parser.tokens, at) != word for at, word in enumerate(wanted, parser.at)):
             return False
@@ -88,7 +88,7 @@ class CommandReader:
         return True
 
     def expect(self, *choices: str) -> str:
-        """Step over one of the choices, which must be next, and return it."""
+        """Consume one of the choices, which must be next, and return it."""
         found = next(filter(self.accept, choices), None)
         if found is None:
             self.fail(*(words if words[0].isalpha() else f"'{words}'" for words in choices))
@@ -115,22 +115,25 @@ class CommandReader:
         return value
 
     def text(self) -> Text:
-        """Read a string or a parameter."""
+        """Parse a string or a parameter."""
         return self._parameter() or self.string()
 
     def identifier(self) -> Text:
-        """Read the name of a user or a role, or a parameter."""
+        """Parse the name of a user or a role, or a parameter."""
         if self.parser.kinds[self.parser.at] in ANY_NAMES:
             return self.parser.any_name("a name")
         return self._parameter() or self.fail("a name")
 
     def new_name(self) -> tuple[Text, bool]:
-        """Read a name, and whether IF NOT EXISTS follows it or, as in Memgraph, precedes it."""
+        """Parse a name. Return it, and whether the command has IF NOT EXISTS.
+
+        IF NOT EXISTS may follow the name or, as in Memgraph, precede it.
+        """
         precedes = self.accept("IF NOT EXISTS")
         return self.identifier(), precedes or self.accept("IF NOT EXISTS")
 
     def dashed_name(self) -> Text:
-        """Read a name that may have dots and dashes (a database's), a string, or a parameter."""
+        """Parse a name such as ``my-db.v2``, a string, or a parameter."""
         parser = self.parser
         if parser.kinds[parser.at] not in _IN_BARE_NAMES:
             return self.text() if self.next_is("string", "parameter") else self.fail("a name")
@@ -153,14 +156,14 @@ class CommandReader:
         return int(digits)
 
     def list_of(self, read: Callable[[], T]) -> tuple[T, ...]:
-        """Read one or more items with commas between them."""
+        """Parse a comma-separated list of one or more items, each with ``read``."""
         items = [read()]
         while self.accept(","):
             items.append(read())
         return tuple(items)
 
     def selection(self, what: str) -> ShowCommand | None:
-        """Read an optional YIELD, WHERE and RETURN. Errors name the command as ``SHOW what``."""
+        """Parse an optional YIELD, WHERE and RETURN. Errors name the command as ``SHOW what``."""
         if not self.next_is(*_SELECTION):
             return None
         parser, begin = self.parser, self.parser.at

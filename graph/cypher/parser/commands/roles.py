@@ -9,7 +9,8 @@
          | (HOME GRAPH | GRAPH[S] * | GRAPH[S] d, ...) [NODES | RELATIONSHIPS | ELEMENTS * | A, ...]
 
 ``syntax/privileges.py`` lists the privileges. Names of roles, users and databases may be
-parameters. ``memgraph_roles.py`` has Memgraph's forms, and ``property_rules.py`` has FOR a pattern.
+parameters. ``memgraph_roles.py`` has Memgraph's forms, and ``property_rules.py`` has property-based
+privileges (``FOR pattern``).
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ def _actions_by_spelling() -> dict[str, list[PrivilegeAction]]:
 
 
 _ACTIONS: Final = _actions_by_spelling()
-# Neo4j's privileges that nothing here would enforce, and what to do instead.
+# The Neo4j privileges that Rayft cannot enforce, each with advice for the user.
 _UNSUPPORTED: Final = {
     "IMMUTABLE": "Leave the word out",
     "EXECUTE BOOSTED": "A procedure always runs with its user's privileges. For db.cdc.query, "
@@ -137,7 +138,7 @@ def _privileges(reader: CommandReader) -> Action:
 
 
 def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivileges:
-    """Read the keys, labels, users or patterns that stand before ON."""
+    """Parse a privilege's qualifier before ON: property keys, labels, users or name patterns."""
     match DEFINITIONS[change.action].qualifier:
         case Qualifier.KEYS:
             reader.expect("{")
@@ -155,7 +156,7 @@ def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivile
 
 
 def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> ChangePrivileges:
-    """Read ON and the scope, which decides which privilege ``words`` (such as ALL) means."""
+    """Parse ON and the scope, which decides which privilege ``words`` (such as ALL) means."""
     reader.expect("ON")
     if reader.next_is("CIDR"):
         raise _unsupported("LOAD ON CIDR", "Grant LOAD ON ALL DATA")
@@ -182,14 +183,17 @@ def _databases(reader: CommandReader) -> tuple[Text, ...]:
 
 
 def _names(reader: CommandReader) -> tuple[str, ...]:
-    """Read a list of labels, types or keys. Return an empty tuple for ``*``."""
+    """Parse a list of labels, types or keys. Return an empty tuple for ``*``."""
     if reader.accept("*"):
         return ()
     return reader.list_of(lambda: reader.parser.any_name("a name or '*'"))
 
 
 def _pattern(reader: CommandReader) -> str:
-    """Read a name with dots and stars. A question mark needs backquotes."""
+    """Parse a dotted name that may contain the wildcard ``*``, such as ``apoc.*``.
+
+    A name with the wildcard ``?`` must be written in backquotes.
+    """
     parser, begin = reader.parser, reader.parser.at
     while parser.kinds[parser.at] in _IN_PATTERNS and (
         parser.at == begin or parser.starts[parser.at] == parser.ends[parser.at - 1]

@@ -54,7 +54,7 @@ __all__ = ["SERVER_FORMS"]
 
 
 def _server_id(reader: CommandReader) -> int:
-    """Read a number, or the name of an instance that ends with one."""
+    """Parse a server id: a number, or a Memgraph instance name such as ``instance_2``."""
     if reader.keywords[-1] != "INSTANCE":
         server_id = reader.integer("a server id")
     else:

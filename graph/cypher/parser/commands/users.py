@@ -69,7 +69,7 @@ def _create(reader: CommandReader) -> Action:
 
 
 def _plain_password(reader: CommandReader) -> Text:
-    """Read a password in Memgraph's syntax. A password hash is refused."""
+    """Parse a password in Memgraph's syntax. A password hash is refused."""
     password = reader.text()
     if isinstance(password, str) and _HASH_OF_MEMGRAPH.fullmatch(password):
         reader.error("Memgraph's hashes of passwords cannot be used, so give the password itself")
@@ -91,7 +91,7 @@ def _set_main_database(reader: CommandReader) -> Action:
 
 
 def _settings(reader: CommandReader) -> UserSettings:
-    """Read one or more SET clauses."""
+    """Parse one or more SET clauses."""
     settings, in_braces = UserSettings(), False
     while reader.accept("SET"):
         if not in_braces and reader.accept("AUTH"):
@@ -195,7 +195,7 @@ def _as_commands(reader: CommandReader) -> bool:
 
 
 def _command_form(reader: CommandReader) -> str:
-    """Read AS [REVOKE] COMMANDS, and return GRANT or REVOKE; empty if that is not next."""
+    """Parse an optional AS [REVOKE] COMMANDS. Return "GRANT", "REVOKE", or "" if absent."""
     if _as_commands(reader):
         return "GRANT"
     revokes = reader.accept("AS REVOKE COMMANDS") or reader.accept("AS REVOKE COMMAND")

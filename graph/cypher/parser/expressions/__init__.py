@@ -1,4 +1,4 @@
-"""Expressions: operators, their operands, and a module for each larger kind of operand."""
+"""Parses expressions: operators, operands, and one module per complex kind of operand."""
 
 from rayft.graph.cypher.parser.expressions.operands import ExpressionParser
 from rayft.graph.cypher.parser.expressions.operators import height

@@ -1,4 +1,4 @@
-"""Calls of functions, and the functions whose arguments have a syntax of their own."""
+"""Parses function calls, including those with special argument syntax, such as ``trim``."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
 
 __all__ = ["read_call", "read_count"]
 
-# The sides that trim can name, and the functions that cut blanks there.
+# Maps the side keyword of ``trim(LEADING FROM s)`` to the function that trims that side.
 _SIDES: Final = {"BOTH": "trim", "LEADING": "ltrim", "TRAILING": "rtrim"}
 # Tokens that can follow BOTH, LEADING or TRAILING. Before any other, the word is a variable.
 _AFTER_SIDE: Final = NAMES | {"CASE", "FLOAT", "INTEGER", "NULL", "PARAMETER", "STRING"}
-# Bare words that functions take as their last argument.
+# The keywords that each function accepts as its last argument, as in ``normalize(s, NFC)``.
 _LAST_WORDS: Final = {
     "normalize": NORMAL_FORMS,
     "vector_distance": DISTANCES,
@@ -62,7 +62,8 @@ def read_call(parser: ExpressionParser) -> Expression:
         return _property_exists(parser, position)
     distinct = parser.distinct()
     if not distinct and parser.kinds[parser.at] == "ALL" and parser.begins_operand(parser.at + 1):
-        # ``count(ALL x)`` is ``count(x)``; ``count(all(x IN list WHERE ...))`` is not.
+        # Skip the ALL of ``count(ALL x)``, but not the quantifier in
+        # ``count(all(x IN list WHERE ...))``.
         parser.at += parser.kinds[parser.at + 1] != "("
     arguments: list[Expression] = []
     if not parser.accept(")"):
@@ -94,7 +95,7 @@ def read_count(parser: ExpressionParser) -> Expression:
 
 
 def _last_word(parser: ExpressionParser, function: str) -> Expression | None:
-    """Read the bare word at the end of ``normalize(s, NFC)`` and its like, if it is next."""
+    """Parse an optional keyword as a call's last argument, as in ``normalize(s, NFC)``."""
     at = parser.at
     if function == "vector":
         name = read_coordinates(parser)
@@ -115,7 +116,7 @@ def _last_word(parser: ExpressionParser, function: str) -> Expression | None:
 
 
 def _trim(parser: ExpressionParser, position: int) -> Expression:
-    """Read what follows ``trim(``: ``[[LEADING|TRAILING|BOTH] [character] FROM] string)``."""
+    """Parse what follows ``trim(``: ``[[LEADING|TRAILING|BOTH] [character] FROM] string)``."""
     side = ""
     if parser.kinds[parser.at + 1] in _AFTER_SIDE:
         side = next((side for side in _SIDES if parser.accept_word(side)), "")
@@ -137,7 +138,7 @@ def _trim(parser: ExpressionParser, position: int) -> Expression:
 
 
 def _property_exists(parser: ExpressionParser, position: int) -> Expression:
-    """Read ``PROPERTY_EXISTS(n, key)``, whose second argument is a name."""
+    """Parse ``PROPERTY_EXISTS(n, key)``, whose second argument is a name."""
     parser.deeper()
     subject = parser.climb(1)
     parser.expect(",")

@@ -1,4 +1,4 @@
-"""CASE, with or without a subject."""
+"""Parses CASE expressions, with or without a subject."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _Alternatives = list[tuple[Expression, bool]]
 
 
 def read_case(parser: ExpressionParser) -> Expression:
-    """Read ``CASE [subject] WHEN ... END``."""
+    """Parse ``CASE [subject] WHEN ... END``."""
     position = parser.starts[parser.at]
     parser.at += 1
     # Count an extra level, because a test of the subject adds a node to the tree.
@@ -52,7 +52,7 @@ def read_case(parser: ExpressionParser) -> Expression:
 
 
 def _when(parser: ExpressionParser) -> _Alternatives:
-    """Read the alternatives after WHEN, such as ``1, > 5, IS NULL``."""
+    """Parse the alternatives after WHEN, such as ``1, > 5, IS NULL``."""
     found: _Alternatives = []
     while True:
         subject = CaseSubject(position=parser.starts[parser.at])
@@ -65,7 +65,7 @@ def _when(parser: ExpressionParser) -> _Alternatives:
 
 
 def _joined(parser: ExpressionParser, alternatives: _Alternatives) -> Expression:
-    """The predicate that a subject meets any of the alternatives."""
+    """Combine the alternatives of one WHEN with OR, into a predicate on the CASE's subject."""
     parser.wraps += 2 + len(alternatives).bit_length()
     tests = [
         each if is_test else Binary("=", CaseSubject(), each, position=each.position)

@@ -1,4 +1,4 @@
-"""The comparisons of two moments that Cypher 25 writes as words.
+"""Parses Cypher 25's keyword operators that compare two temporal values.
 
 ::
 

@@ -47,9 +47,10 @@ def makes_map(parser: ExpressionParser, opens: int) -> bool:
 
 
 def map_comprehension(parser: ExpressionParser) -> Expression:
-    """Read a map comprehension.
+    """Parse a map comprehension.
 
-    It becomes a list of pairs, of which a hidden function makes the map.
+    It is rewritten to a list comprehension of [key, value] pairs, which the internal function
+    ``@map`` converts to a map.
     """
     opens = parser.at
     entries = parser.kinds[opens + 2] == ":"
@@ -83,7 +84,7 @@ def map_comprehension(parser: ExpressionParser) -> Expression:
 
 
 def _entry(parser: ExpressionParser) -> tuple[Expression, Expression]:
-    """Read ``key: value`` in a map comprehension. The first colon ends the key."""
+    """Parse ``key: value`` in a map comprehension. The first colon ends the key."""
     at = parser.at
     while parser.kinds[at] not in (":", "}", "EOF"):
         at = parser.brackets.close.get(at, at) + 1
@@ -95,7 +96,7 @@ def _entry(parser: ExpressionParser) -> tuple[Expression, Expression]:
 
 
 def all_reduce(parser: ExpressionParser, position: int) -> Expression:
-    """Read what follows ``allReduce(``.
+    """Parse what follows ``allReduce(``.
 
     It becomes a ``reduce`` over pairs: the accumulator, and whether the predicate has held so far.
     """

@@ -82,7 +82,7 @@ def read_reduce(parser: ExpressionParser) -> Expression:
 
 
 def read_reduction(parser: ExpressionParser, position: int) -> Reduce:
-    """Read ``accumulator = initial, x IN list | step``."""
+    """Parse ``accumulator = initial, x IN list | step``."""
     accumulator = parser.name("a variable")
     parser.expect("=")
     initial = parser.climb(1)
@@ -93,7 +93,7 @@ def read_reduction(parser: ExpressionParser, position: int) -> Reduce:
 
 
 def read_extract_or_filter(parser: ExpressionParser) -> Expression:
-    """Read the older forms ``extract(x IN list | e)`` and ``filter(x IN list WHERE p)``."""
+    """Parse the older forms ``extract(x IN list | e)`` and ``filter(x IN list WHERE p)``."""
     at = parser.at
     parser.at += 2
     parser.deeper()

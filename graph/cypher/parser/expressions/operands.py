@@ -1,7 +1,8 @@
-"""Parses operands. Literals, variables, lists and maps are read here, the rest in other modules.
+"""Parses operands: literals, variables, lists and maps here, and the rest in other modules.
 
-Two tables at the end choose the function that reads an operand: by its first token, and by the name
-of a call whose arguments are not all expressions (``any(x IN list WHERE ...)``).
+Two dispatch tables at the end select an operand's parsing function. One is keyed by the first
+token. The other is keyed by the names of calls with special syntax, such as
+``any(x IN list WHERE ...)``.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ _AFTER_VARIABLE: Final = frozenset(
 
 
 class ExpressionParser(OperatorParser):
-    """Reads expressions. The clauses in them are read by ``Parser``."""
+    """Parses expressions. The subclass ``Parser`` parses the clauses of their subqueries."""
 
     # The version of Cypher that the text asks for, if it does.
     asked = ""
@@ -73,10 +74,10 @@ class ExpressionParser(OperatorParser):
 
     @abstractmethod
     def query(self) -> Query:
-        """Read clauses up to the end of a query or the ``}`` that closes it."""
+        """Parse clauses up to the end of a query or the ``}`` that closes it."""
 
     def operand(self) -> Expression:
-        """Read signs, an atom, and what is attached to it: ``-n.list[0]``."""
+        """Parse an operand with its signs and postfix operators, such as ``-n.list[0]``."""
         kinds = self.kinds
         at = self.at
         kind = kinds[at]
@@ -124,7 +125,7 @@ class ExpressionParser(OperatorParser):
         return kinds[at] == "("
 
     def number(self) -> Literal:
-        """Read an integer or float, with a minus sign if there is one.
+        """Parse an integer or float, with a minus sign if there is one.
 
         :raises CypherSyntaxError: it is out of range (``IntegerOverflow``,
             ``FloatingPointOverflow``).
@@ -156,7 +157,7 @@ class ExpressionParser(OperatorParser):
         return MethodType(reader, self)
 
     def _stands_for_variable(self) -> bool:
-        """Whether the next token is a keyword that the token after it shows to be a variable."""
+        """Whether the next token is a keyword used as a variable, judging by the token after it."""
         at = self.at
         if self.kinds[at] not in RESERVED or self.kinds[at - 1] in ("CASE", "ELSE", "THEN"):
             return False  # the value before END, WHEN or ELSE is missing
@@ -185,7 +186,7 @@ class ExpressionParser(OperatorParser):
         return Literal(value, position=self.starts[self.at - 1])
 
     def _keyword(self) -> Expression:
-        """Read a variable that is named like a keyword."""
+        """Parse a variable that is named like a keyword."""
         self.at += 1
         return Variable(self.values[self.at - 1], position=self.starts[self.at - 1])
 
@@ -199,9 +200,9 @@ class ExpressionParser(OperatorParser):
         self.error(f"Invalid number literal '{written}'{hint}", detail="InvalidNumberLiteral")
 
     def string(self) -> Literal:
-        """Read a string literal.
+        """Parse a string literal.
 
-        :raises CypherSyntaxError: an escape in it is not one (``InvalidUnicodeLiteral``).
+        :raises CypherSyntaxError: an escape sequence is invalid (``InvalidUnicodeLiteral``).
         """
         at = self.at
         raw = self.values[at]
@@ -305,13 +306,16 @@ class ExpressionParser(OperatorParser):
         return expression
 
     def binding(self) -> tuple[str, Expression]:
-        """Read ``variable IN source``, and return both."""
+        """Parse ``variable IN source``, and return both."""
         variable = self.name("a variable")
         self.expect("IN")
         return variable, self.climb(1)
 
     def part(self, word: str, opens: int) -> Expression | None:
-        """Read the expression after WHERE or ``|`` in the comprehension that opens at ``opens``."""
+        """Parse a comprehension's optional part that begins with ``word``: WHERE or ``|``.
+
+        ``opens`` is the token index of the comprehension's opening bracket.
+        """
         if not self.accept(word):
             return None
         bar = self.brackets.bar.get(opens) if word == "WHERE" else None

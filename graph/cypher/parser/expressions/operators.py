@@ -1,4 +1,4 @@
-"""Operators, by precedence climbing.
+"""Parses operators by precedence climbing.
 
 ::
 
@@ -59,7 +59,7 @@ _LEVELS: Final = {
     **dict.fromkeys(("*", "/", "%"), 8),
     "^": 9,
 }
-# Normal forms of Unicode (UAX 15); the first is meant where none is named.
+# The Unicode normal forms (UAX 15). The first is the default.
 NORMAL_FORMS: Final = ("NFC", "NFD", "NFKC", "NFKD")
 # A chain of up to this many terms stays a left-deep tree, which is what people expect in a plan.
 # Longer chains are balanced or flattened.
@@ -69,7 +69,7 @@ _FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # caches the field names of
 
 
 class OperatorParser(PatternParser):
-    """Reads operators. Their operands are read by ``ExpressionParser``."""
+    """Parses operators. The subclass ``ExpressionParser`` parses their operands."""
 
     # ``wraps`` counts the tree levels that operators have added to the current expression, and
     # ``deepest`` is its greatest nesting depth. Their sum is an upper bound of the tree's height.
@@ -82,10 +82,10 @@ class OperatorParser(PatternParser):
 
     @abstractmethod
     def operand(self) -> Expression:
-        """Read one operand of a binary operator."""
+        """Parse one operand of a binary operator."""
 
     def expression(self) -> Expression:
-        """Read a whole expression.
+        """Parse a whole expression.
 
         :raises CypherSyntaxError: there is none, or its tree is higher than ``DEPTH_MAX``.
         """
@@ -96,20 +96,20 @@ class OperatorParser(PatternParser):
         return self._measured(self.climb(_OR), begin)
 
     def target(self) -> Expression:
-        """Read what SET or REMOVE changes: an operand with its ``.key``."""
+        """Parse the target of a SET or REMOVE item, such as ``n.key``."""
         self.wraps = self.deepest = 0
         begin = self.starts[self.at]
         target = self._measured(self.operand(), begin)
         return as_target(target) if self.memgraph else target
 
     def _measured(self, expression: Expression, begin: int) -> Expression:
-        # Only a tree that could be too high is measured.
+        # Compute the tree's exact height only if its cheap upper bound exceeds the limit.
         if self.wraps + self.deepest > DEPTH_MAX and height(expression) > DEPTH_MAX:
             self.too_deep(begin)
         return expression
 
     def climb(self, minimum: int) -> Expression:
-        """Read an operand and all operators of level ``minimum`` and tighter that follow it."""
+        """Parse an expression whose operators have a precedence of at least ``minimum``."""
         depth = self.depth + 1
         self.depth = depth
         if depth > self.deepest:
@@ -135,7 +135,10 @@ class OperatorParser(PatternParser):
         return left
 
     def _wrapped(self, links: int = 1) -> None:
-        """Count the tree level that an operator adds. ``links`` is its chain's length so far."""
+        """Record that an operator adds a level to the tree, and refuse a chain that is too long.
+
+        ``links`` is the number of operators in the current chain so far.
+        """
         self.wraps += 1
         if links > DEPTH_MAX:
             self.too_deep(self.starts[self.at])
@@ -201,7 +204,7 @@ class OperatorParser(PatternParser):
         return left
 
     def _is(self, left: Expression) -> Expression:
-        """Read what follows IS: NULL, a type, a normal form, or a label."""
+        """Parse what follows IS: NULL, a type, a normal form, or a label."""
         negated = self.accept("NOT")
         if self.accept("NULL"):
             return IsNull(left, negated, position=left.position)
@@ -228,7 +231,7 @@ class OperatorParser(PatternParser):
         return Unary("NOT", found, position=left.position) if negated else found
 
     def predicate_of(self, left: Expression) -> Expression | None:
-        """Read a comparison or predicate whose left operand is given, if its operator is next."""
+        """Parse a comparison or predicate on ``left``; None if no such operator is next."""
         level = _LEVELS.get(self.kinds[self.at])
         if level == _COMPARISON:
             return self._comparison(left)
@@ -268,7 +271,7 @@ class OperatorParser(PatternParser):
             self._wrapped(links)
 
     def _property(self, subject: Expression) -> Expression:
-        """Read the key behind a dot. In Memgraph it may be a parameter."""
+        """Parse the property key after a dot. As in Memgraph, it may be a parameter."""
         if name := self.written_parameter():
             return Index(subject, name, position=subject.position)
         read = Property(subject, self.any_name("a property key"), position=subject.position)
@@ -278,7 +281,7 @@ class OperatorParser(PatternParser):
         return property_meaning(read)
 
     def _labelled(self, subject: Expression) -> Expression:
-        """Read the labels in the predicate ``subject:A|B`` or ``subject IS A|B``."""
+        """Parse the labels in the predicate ``subject:A|B`` or ``subject IS A|B``."""
         test = self.labels()
         names = names_of(test, "&")
         if names is not None:

@@ -1,4 +1,4 @@
-"""Queries and patterns as values: EXISTS, COUNT, COLLECT and ``shortestPath``."""
+"""Parses the expressions EXISTS, COUNT, COLLECT and ``shortestPath``."""
 
 from __future__ import annotations
 
@@ -42,12 +42,13 @@ _CLAUSE_BEGIN: Final = frozenset(
 # These words begin a clause, unless a following symbol shows that they are names.
 _CLAUSE_OR_NAME: Final = frozenset({"FILTER", "FOR", "INSERT", "LET", "SHOW"})
 _BEHIND_NAMES: Final = frozenset({"=", ",", ":", "}"})
-# A query inside an expression takes up to a dozen stack frames before the next expression.
+# How many levels a subquery expression counts towards ``DEPTH_MAX``. Parsing one takes up to a
+# dozen stack frames before the next nested expression.
 _SUBQUERY_LEVELS: Final = 4
 
 
 def read_shortest(parser: ExpressionParser) -> Expression:
-    """Read ``shortestPath(...)`` or ``allShortestPaths(...)`` as an expression."""
+    """Parse ``shortestPath(...)`` or ``allShortestPaths(...)`` as an expression."""
     at = parser.at
     position = parser.starts[at]
     shortest = "one" if parser.kinds[at] == "SHORTESTPATH" else "all"
@@ -117,7 +118,7 @@ def begins_clause(parser: ExpressionParser, at: int) -> bool:
 def _subquery(
     parser: ExpressionParser,
 ) -> tuple[tuple[PathPattern, ...], Expression | None, Query | None]:
-    """Read a subquery expression's body: ``{ patterns WHERE ... }`` or ``{ query }``."""
+    """Parse a subquery expression's body: ``{ patterns WHERE ... }`` or ``{ query }``."""
     parser.expect("{")
     parser.deeper(_SUBQUERY_LEVELS)
     patterns: tuple[PathPattern, ...] = ()
