@@ -118,7 +118,7 @@ class ExpressionAnalysis(Base):
     def check_collect(self, query: syntax.Query, scope: Scope, position: int) -> str:
         """Check ``COLLECT { query }``, and return the kind of its elements."""
 
-    # --- entry points -----------------------------------------------------------------------------
+    # ------------------------------------------------------------- entry points
 
     def kind_of(self, expression: Expression, scope: Scope, predicate: bool = False) -> str:
         """Check an expression in ``scope``, and return its kind (static type).
@@ -460,7 +460,7 @@ class ExpressionAnalysis(Base):
                 position,
             )
 
-    # --- expressions that declare local variables -------------------------------------------------
+    # ------------------------------------------------ expressions that declare local variables
 
     def _bodies(
         self,

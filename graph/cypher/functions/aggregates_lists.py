@@ -118,7 +118,7 @@ class CollectAggregate(Aggregate):
 
 
 class PercentileAggregate(Aggregate):
-    """``percentileCont`` (interpolated) and ``percentileDisc`` (a value that occurs)."""
+    """``percentileCont`` interpolates between values, and ``percentileDisc`` picks one of them."""
 
     def __init__(self, continuous: bool) -> None:
         self.continuous = continuous

@@ -1,9 +1,11 @@
-"""Constructors of dates, times and moments: from nothing (now), from a string, from a map of
-fields, from another temporal value; truncation. Durations stand in ``temporal_durations``.
+"""Constructors and truncation of dates, times and datetimes.
 
-``date()``, ``.statement()`` and ``.realtime()`` say when the statement began and ``.transaction()``
-when the transaction did; both come with the context, since the engine has no clock of its own. The
-default time zone is UTC.
+A constructor takes a string, a map of fields or another temporal value. Without an argument, it
+returns the current time. Durations are in ``temporal_durations``.
+
+``date()``, ``.statement()`` and ``.realtime()`` return the statement's start time, and
+``.transaction()`` returns the transaction's. Both times come from the context, since the engine has
+no clock of its own. The default time zone is UTC.
 """
 
 from __future__ import annotations
@@ -131,7 +133,10 @@ def _clock_of(value: Any, name: str) -> Time:
 
 
 def _offset_zone(value: Any) -> native.tzinfo | None:
-    """A value's zone as a fixed offset. A time of day has no date to resolve a zone name with."""
+    """Return a value's time zone as a fixed UTC offset, for use in a time of day.
+
+    A time of day cannot have a named zone, because the offset would depend on the date.
+    """
     seconds = None if isinstance(value, Date) else offset_seconds(value)
     return None if seconds is None else fixed_zone(seconds)
 
@@ -387,7 +392,7 @@ _YEAR_UNITS = {"millennium": 1000, "century": 100, "decade": 10, "year": 1}
 
 
 def _truncated_date(unit: str, date: Date) -> Date | None:
-    """The first day of the unit; ``None`` if the unit is finer than a day."""
+    """Truncate a date to a unit such as "month"; ``None`` if the unit is finer than a day."""
     if unit in _YEAR_UNITS:
         years = _YEAR_UNITS[unit]
         return make_date(date.year // years * years, 1, 1)
@@ -448,7 +453,10 @@ def _truncated(
 
 
 def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]:
-    """Register a ``truncate`` function, whose value defaults to now, and its fields to none."""
+    """A decorator that registers a ``truncate`` function, and supplies its default arguments.
+
+    The value defaults to the current time, and the map of fields to an empty one.
+    """
 
     def note(implementation: Callable[..., Any]) -> Callable[..., Any]:
         def truncate(context: Context, unit: Any, value: Any = _NOTHING, fields: Any = None) -> Any:

@@ -1,10 +1,10 @@
 """Durations: the constructor, and the time between two moments.
 
 ``between`` counts whole months first, then whole days, then seconds; ``inMonths``, ``inDays`` and
-``inSeconds`` give the distance in one unit, cut off toward zero. What one side lacks comes from the
-other: a time of day without a date is taken on the other's date, a local time in the other's zone;
-a date without a time of day is its midnight. Without a date on both sides there are no months, and
-only ``inDays`` counts the days that lie between two time zones.
+``inSeconds`` give the distance in one unit, truncated toward zero. A component that one operand
+lacks is taken from the other: a time of day without a date is taken on the other's date, a local
+time in the other's zone; a date without a time of day is its midnight. Without a date on both sides
+there are no months, and only ``inDays`` counts the days that lie between two time zones.
 """
 
 from __future__ import annotations
@@ -153,7 +153,7 @@ def _instant(value: Any) -> int | None:
 
 
 def _end_date(first: _Moment, second: _Moment) -> int:
-    """The ordinal of the second moment's date, without an incomplete last day."""
+    """The day ordinal reached after the last whole day from ``first`` towards ``second``."""
     start, end = first.date.to_ordinal(), second.date.to_ordinal()
     if end > start and second.ticks < first.ticks:
         return end - 1

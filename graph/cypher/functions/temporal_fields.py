@@ -71,7 +71,7 @@ def _field(fields: Mapping[str, Any], name: str, otherwise: int) -> int:
 
 
 def date_from_fields(fields: Mapping[str, Any], base: Any) -> Date:
-    """The date that ``fields`` say, missing ones taken from ``base`` (a Date or DateTime).
+    """Build a date from ``fields``, taking missing ones from ``base`` (a Date or DateTime).
 
     Raises:
         CypherArgumentError: fields of two systems, a missing year, a day that does not exist.
@@ -151,7 +151,7 @@ def nanosecond(fields: Mapping[str, Any]) -> int | None:
 
 
 def time_from_fields(fields: Mapping[str, Any], base: Any, zone: native.tzinfo | None) -> Time:
-    """The time of day that ``fields`` say, missing ones taken from ``base`` or zero.
+    """Build a time of day from ``fields``. Missing ones come from ``base``, or are zero.
 
     Raises:
         CypherArgumentError: a finer field without the coarser one, a value out of range.

@@ -1,5 +1,8 @@
-"""ISO 8601 strings to temporal values, in the forms of openCypher CIP2015-08-06: basic and extended
-notation, calendar, week, quarter and ordinal dates, reduced precision, offsets and zone names."""
+"""Parses ISO 8601 strings into temporal values, as specified by openCypher CIP2015-08-06.
+
+That includes basic and extended notation; calendar, week, quarter and ordinal dates; reduced
+precision; and offsets and zone names.
+"""
 
 from __future__ import annotations
 
@@ -150,7 +153,7 @@ def _offset(found: re.Match[str]) -> native.tzinfo | None:
 
 @_of_text
 def parse_zone(text: str) -> native.tzinfo:
-    """A zone by offset (``+01:00``, ``Z``) or by name (``Europe/Stockholm``)."""
+    """Parse a time zone: an offset (``+01:00``, ``Z``) or a name (``Europe/Stockholm``)."""
     found = _OFFSET_TEXT.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
     if found is None:
         return named_zone(text)
@@ -215,8 +218,10 @@ def _at_offset(value: DateTime, offset: native.tzinfo) -> DateTime:
 @lru_cache(maxsize=256)
 @_of_text
 def parse_duration(text: str) -> Duration:
-    """``P1Y2M3W4DT5H6M7.8S`` (each part may have a sign and a fraction), or
-    ``P2012-02-02T14:37:21.545``."""
+    """Parse a duration such as ``P1Y2M3W4DT5H6M7.8S`` or ``P2012-02-02T14:37:21.545``.
+
+    In the first form, each part may have a sign and a fraction.
+    """
     found = _DURATION_DATE_TEXT.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
     parts: dict[str, str | None]
     if found is not None:

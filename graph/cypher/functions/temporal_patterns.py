@@ -1,4 +1,4 @@
-"""``format``, and dates, times and durations from text of a given pattern, such as dd.MM.yyyy.
+"""Formats and parses dates, times and durations with patterns such as dd.MM.yyyy.
 
 The letters of a duration's pattern are units. Each counts what the larger units of the pattern
 leave over: 14 months give "14" with the pattern ``M``, but "1 2" with ``y M``.
@@ -39,7 +39,7 @@ _TEXT_CHARS_MAX: Final = 1_000
 
 
 def write(value: Any, pattern: Any = None) -> str:
-    """A temporal value as text: in the form of ISO 8601, or by a pattern."""
+    """Format a temporal value with a pattern, or by default as ISO 8601."""
     if not isinstance(value, (Date, DateTime, Time, Duration)):
         raise wrong_type("format", "a temporal value", value)
     if pattern is None:
@@ -64,7 +64,7 @@ def _checked(pattern: Any) -> str:
     return text
 
 
-# ----------------------------------------------------------------------------- reading
+# ----------------------------------------------------------------------------- parsing
 
 
 def read(name: str, kind: str, value: Any, pattern: Any) -> Any:
@@ -88,7 +88,7 @@ def _no_match(pattern: str, text: str, kind: str, why: str) -> CypherArgumentErr
 
 
 def _date(fields: Fields) -> Date:
-    """Build a date from fields. As in Java, a day beyond its month becomes the last one."""
+    """Build a date from parsed fields. As in Java, the day is clamped to the month's last day."""
     if not fields.keys() >= {"year", "month", "day"}:
         raise ValueError("A date needs a year, a month and a day.")
     year, month, day = (fields[name] for name in ("year", "month", "day"))
@@ -212,7 +212,7 @@ def _shares(units: dict[str, int], used: set[str], whole: int, fraction: int) ->
 
 
 def read_duration(value: Any, pattern: Any) -> Duration:
-    """A duration from numbers of units, such as ``duration('2:30', 'h:mm')``."""
+    """Parse a duration with a pattern, as in ``duration('2:30', 'h:mm')``."""
     if not isinstance(value, str):
         raise wrong_type("duration", "a String together with a pattern", value)
     text = _checked(pattern)

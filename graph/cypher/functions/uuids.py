@@ -1,4 +1,4 @@
-"""UUIDs as values of their own (RFC 9562); ``randomUUID()`` gives one as a string.
+"""Functions for the UUID type (RFC 9562). ``randomUUID()`` returns a string instead.
 
 Source: Neo4j's Cypher manual, "UUID functions".
 """

@@ -79,7 +79,7 @@ def _euclidean(a: FloatArray, b: FloatArray) -> FloatArray:
 
 
 def _matrix(vectors: list[Any]) -> FloatArray | None:
-    """Vectors as rows; ``None`` unless all are of one length, and hold finite numbers.
+    """Stack vectors into a matrix; ``None`` unless all have equal length and finite numbers.
 
     There is a single row if all are the same object, as after ``WITH $query AS q``.
     """
@@ -184,7 +184,7 @@ def _rounded_matrix(context: Context, arguments: Sequence[Vector], length: int) 
 
 @FAMILY.add("@vector32", 1, nulls=True, vector=_rounded_matrix)
 def vector32(value: Any) -> list[float]:
-    """The numbers of a vector, rounded to 32 bits each: ``parser/clauses/vector_writes.py``."""
+    """Round a vector to 32-bit floats. ``parser/clauses/vector_writes.py`` generates the calls."""
     numbers = numbers_of(value)
     if numbers is not None:
         with np.errstate(over="ignore"):

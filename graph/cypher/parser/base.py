@@ -92,7 +92,7 @@ class TokenCursor:
             self._brackets = Brackets(self.kinds)
         return self._brackets
 
-    # --- consuming tokens -------------------------------------------------------------------------
+    # ------------------------------------------------------- consuming tokens
 
     def accept(self, kind: str) -> bool:
         """Consume the next token if it has this kind, and return whether it did."""

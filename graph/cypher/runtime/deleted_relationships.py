@@ -47,7 +47,7 @@ class DeletedRelationships:
         found = self._find(id)
         return None if found is None else found[1:]
 
-    # --- reading entities -------------------------------------------------------------------------
+    # --------------------------------------------------------------------- reading entities
 
     def nodes(self, ids: IntArray, /) -> list[Node]:
         found: list[Node] = self._root.nodes(ids)

@@ -63,7 +63,10 @@ class _CostReader:
 def _cheapest(
     call: Call, start: Any, end: Any, types: str | None, key: str, default: float, count: int
 ) -> list[tuple[PathRef, float]]:
-    """The ``count`` cheapest paths. Consecutive rows with the same settings share their search."""
+    """Find the ``count`` cheapest paths between two nodes.
+
+    Consecutive rows with the same settings reuse one search object.
+    """
     ways, costs = ways_of(steps_of(types)), _CostReader(call.root, key, default)
     settings = "apoc", ways, key, repr(default)
     if call.memo.get("settings") != settings:

@@ -23,7 +23,7 @@ List = Sequence[Any]
 
 
 def _refuse(called: str, predicate: bool | None, message: str, values: List | None) -> None:
-    """Fail if ``predicate`` holds, in the exact words that @neo4j/graphql looks for."""
+    """Fail if ``predicate`` is true, with the exact message that @neo4j/graphql expects."""
     if predicate:
         reason = formatted(message, values or ())
         raise failure(f"Failed to invoke {called}: Caused by: java.lang.RuntimeException: {reason}")

@@ -1,4 +1,4 @@
-"""``apoc.convert`` and ``apoc.json``: values as other types, and as JSON."""
+"""``apoc.convert`` and ``apoc.json``: conversions between value types, and to and from JSON."""
 
 from __future__ import annotations
 

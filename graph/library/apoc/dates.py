@@ -23,7 +23,7 @@ _FORMAT: Final = "yyyy-MM-dd HH:mm:ss"
 _LEAP_YEAR: Final = 2000
 _MILLI: Final = 1_000_000
 _SECOND: Final = 1_000 * _MILLI
-# Nanoseconds of each unit, by its names.
+# Maps each name of a time unit to the unit's length in nanoseconds.
 _UNITS: Final = {
     name: nanos
     for names, nanos in (

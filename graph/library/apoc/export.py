@@ -1,6 +1,7 @@
-"""``apoc.export.json.query`` and ``apoc.export.csv.query``: the rows of a statement as text.
+"""``apoc.export.json.query`` and ``apoc.export.csv.query``: export a query's rows as text.
 
-The text is a result (``stream: true``). No file is written: any server may run the statement.
+The text is returned to the client (``stream: true``). No file is written, because any server may
+run the statement.
 """
 
 from __future__ import annotations

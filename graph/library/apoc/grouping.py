@@ -33,7 +33,7 @@ _COMBINED: Final = MergeOptions.of({"properties": "combine"})
 
 @dataclass(slots=True)
 class _EntityGroup:
-    """The members that are summarised as one node or relationship, with their properties."""
+    """A group of entities that is summarised as one virtual node or relationship."""
 
     name: str  # a label or a type
     shared: dict[str, Any] = field(default_factory=dict)

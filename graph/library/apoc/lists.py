@@ -1,6 +1,6 @@
 """``apoc.coll``: functions of lists.
 
-Results that are sets keep the order in which their elements first came.
+Results that are sets keep the order in which their elements first occur.
 """
 
 from __future__ import annotations

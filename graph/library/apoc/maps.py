@@ -196,7 +196,10 @@ def submap(context: Context, map: Any, keys: List | None, given: List, fail: boo
 
 
 def _changed(make: Callable[..., Map | None]) -> Callable[..., Map]:
-    """Make a function that adds to a map the entries that ``make`` builds from its arguments."""
+    """Build a function such as ``apoc.map.setKey``, which adds entries to a map.
+
+    ``make`` builds the new entries from the function's remaining arguments.
+    """
 
     def change(context: Context, map: Any, *arguments: Any) -> Map:
         added = make(*arguments) if None not in arguments[:1] else None
@@ -322,7 +325,7 @@ def _leaves(held: Map, prefix: str, delimiter: str) -> Iterable[tuple[str, Any]]
 )
 def unflatten(map: Map, delimiter: str | None) -> Map:
     found: dict[str, Any] = {}
-    owned: dict[int, Map] = {}  # the maps made here, by identity; only these may be changed
+    owned: dict[int, Map] = {}  # the maps created here, keyed by id(); only these may change
     for whole, value in map.items():
         *path, last = whole.split((delimiter or "").strip() or ".")
         level = found

@@ -30,7 +30,7 @@ Config = Mapping[str, Any] | None
 
 
 class _NameFilter:
-    """Which labels and types a configuration asks for."""
+    """Filters labels and relationship types by the include and exclude lists of a config map."""
 
     def __init__(self, config: Config) -> None:
         given = config or {}
@@ -55,9 +55,9 @@ class _NameFilter:
 def _graph(call: Call, config: Config) -> Iterator[Any]:
     """Build a virtual graph with a node per label and a relationship per (label, type, label).
 
-    On each relationship, ``out`` counts those of the type that start at the source label, ``in``
-    those that end at the target label, and ``count`` all of the type. Ids are negative, since
-    nothing is stored.
+    On each relationship, ``out`` counts the stored relationships of its type that start at the
+    source label, ``in`` those that end at the target label, and ``count`` all of the type. Ids are
+    negative, since nothing is stored.
     """
     root, choice = call.root, _NameFilter(config)
     found = survey(root, call.budget, properties=False)
@@ -234,7 +234,10 @@ def _described(call: Call, entity: str, name: str, group: SchemaGroup) -> dict[s
 
 
 def _joins(found: Survey, properties: dict[str, Any]) -> dict[str, dict[str, Any]]:
-    """The relationship types at each label. If a type goes both ways, outgoing is reported."""
+    """Describe the relationship types of each label's nodes, keyed by label and then by type.
+
+    If a type occurs in both directions, only the outgoing one is reported.
+    """
     joins: dict[str, dict[str, Any]] = {}
     connections = sorted(found.connections.items())
     for direction in ("out", "in"):

@@ -2,8 +2,8 @@
 
 Such a call may stand anywhere among the clauses of a statement. ``with_call_pieces`` turns the call
 into a separately executed piece of the statement (``rules/transaction_pieces.py``). For each row
-that reaches the piece, ``unfold`` writes the call as the ``CALL { ... } IN TRANSACTIONS`` that it
-means, now that its arguments are known::
+that reaches the piece, ``unfold`` rewrites the call to the equivalent
+``CALL { ... } IN TRANSACTIONS``, now that its arguments are known::
 
     CALL apoc.periodic.iterate('MATCH (n) RETURN n', 'SET n.x = 1', {batchSize: 500}) YIELD total
 
@@ -11,8 +11,8 @@ means, now that its arguments are known::
     CALL (n) { SET n.x = 1 } IN TRANSACTIONS OF 500 ROWS ON ERROR CONTINUE REPORT STATUS AS `@s`
     ...                                             gathers the rows of `@s` in one list
 
-A summary procedure makes the call's columns of that list. So batches run one after another, also
-where ``parallel`` is asked for, and are entries of the log.
+A summary procedure computes the call's result columns from that list. Batches run one after
+another, even if ``parallel`` is requested, and each is committed as a log entry.
 """
 
 from __future__ import annotations
@@ -269,7 +269,7 @@ def _aliased(query: Query, names: tuple[str, ...] = ()) -> Query:
 
 
 def _without_rows(query: Query) -> Query:
-    """Rewrite a query so that it has its effects and returns no rows."""
+    """Replace a query's final RETURN with FINISH, so that it writes but returns no rows."""
     parts = []
     for part in query.parts:
         *others, last = part.clauses

@@ -516,7 +516,7 @@ _RENAMED = (
 
 
 def _renamed(call: Call, total: int, *names: str) -> tuple[Any, ...]:
-    """The result row of a renaming, which lists the indexes that keep the old name."""
+    """Build a rename's result row, which lists indexes and constraints still on the old name."""
     infos = [
         info
         for info in call.root.indexes()

@@ -1,4 +1,4 @@
-"""``apoc.search``: nodes by the values of several properties, for each of several labels."""
+"""``apoc.search``: finds nodes by a property value, across several labels and properties."""
 
 from __future__ import annotations
 

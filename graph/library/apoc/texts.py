@@ -47,7 +47,7 @@ def _pattern(text: str) -> JavaPattern:
         raise ValueError(f"Invalid regex pattern: {error}") from None
 
 
-# ----------------------------------------------------------------------------- finding
+# --------------------------------------------------------------------------- searching
 
 
 @TEXTS.function(
@@ -160,7 +160,7 @@ def regex_groups_by_name(context: Context, text: str | None, pattern: str | None
     ]
 
 
-# ----------------------------------------------------------------------------- making
+# ------------------------------------------------------------------- building strings
 
 
 @TEXTS.function(
@@ -439,7 +439,7 @@ def _hamming(context: Context, first: str, second: str) -> int:
 
 
 def _jaro_winkler(context: Context, first: str, second: str) -> float:
-    """1 minus the similarity of Jaro and Winkler: 0 for equal strings."""
+    """The Jaro-Winkler distance: 1 minus the similarity, so 0 for equal strings."""
     if first == second:
         return 0.0
     shorter, longer = sorted((first, second), key=len)

@@ -1,4 +1,4 @@
-"""The functions of ``apoc.trigger``, which pick from the parameters that a trigger gets.
+"""The helper functions of ``apoc.trigger``, which extract data from a trigger's parameters.
 
 The procedures are in ``library/triggers/``.
 """

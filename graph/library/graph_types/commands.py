@@ -1,8 +1,8 @@
 """Translates ALTER CURRENT GRAPH TYPE into constraints to drop and to create.
 
-An element type is nothing but the *dependent* constraints on its label or type. A command writes
-only the difference to the present constraints, so the same SET a second time reads no data and
-rebuilds no index. The storage checks that the constraints fit together (``schema_changes.py``).
+An element type is stored only as the *dependent* constraints on its label or type. A command writes
+only the difference to the present constraints, so repeating a SET reads no data and rebuilds no
+index. The storage checks that the constraints fit together (``schema_changes.py``).
 """
 
 from __future__ import annotations
@@ -48,7 +48,10 @@ _DROP_FAILED: Final = "Neo.DatabaseError.Schema.ConstraintDropFailed"
 
 
 def graph_type_write_set(command: SchemaCommand, schema: Schema, allows_nested: bool) -> WriteSet:
-    """The write set of a command, which is empty if it changes nothing. Raises ``SchemaError``."""
+    """Translate a graph type command to a write set, which is empty if nothing changes.
+
+    Raises ``SchemaError`` if the command is invalid.
+    """
     write_set, action, body = WriteSet(allows_nested=allows_nested), command.action, command.body
     assert body is not None, "the parser gives each such command a body"
     if action == "close" and not schema.is_closed:

@@ -1,4 +1,4 @@
-"""``db.schema.graphType()``: infers a graph type that the data satisfies, even when closed.
+"""``db.schema.graphType()``: infers a graph type that fits the data, even as a closed schema.
 
 The result comes from the exact counts of ``graph_schema.py``, not from a sample. It includes the
 existing constraints, because ALTER CURRENT GRAPH TYPE SET would otherwise drop them.

@@ -1,4 +1,4 @@
-"""Writes constraints as a graph type, in the canonical form of Neo4j's SHOW CURRENT GRAPH TYPE."""
+"""Formats constraints as a graph type, as Neo4j's SHOW CURRENT GRAPH TYPE does."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _Subjects = Container[tuple[str, str]]
 
 
 def specification(rules: Sequence[ConstraintInfo]) -> str:
-    """The text from which ALTER CURRENT GRAPH TYPE SET makes these constraints."""
+    """Format constraints as the ``{ ... }`` body of ALTER CURRENT GRAPH TYPE SET."""
     identified = {(rule.entity, rule.label) for rule in rules if rule.is_dependent}
 
     def order(rule: ConstraintInfo) -> tuple[str, bool, str, tuple[str, ...], str]:

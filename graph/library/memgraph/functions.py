@@ -1,6 +1,6 @@
 """Functions of Memgraph's library. Most are those of APOC under other names.
 
-The table has Memgraph's signature and the function of APOC that does the same with the same
+``_TABLE`` maps each Memgraph signature to the equivalent APOC function, which takes the same
 arguments in the same order.
 """
 

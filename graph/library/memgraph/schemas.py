@@ -19,7 +19,7 @@ from rayft.graph.storage.schema import EXISTS, LABEL, NODE, RANGE, UNIQUE
 __all__ = ["SCHEMAS"]
 
 SCHEMAS = Namespace()
-# Types of values (``property_types.py``) as Python names them.
+# Maps the value types of ``property_types.py`` to Python's names for them.
 _PYTHON: Final = {
     "BOOLEAN": "bool",
     "DATE": "date",

@@ -47,12 +47,12 @@ def _terms(query: str) -> str:
 
 
 def _pattern(expression: str) -> str:
-    """A query for words that match a regular expression."""
+    """Convert a regular expression to a Lucene query, ``/expression/``, with slashes escaped."""
     return "/" + re.sub(r"\\.|/", lambda m: r"\/" if m[0] == "/" else m[0], expression) + "/"
 
 
 def _options(name: str, config: Any) -> tuple[Any, int]:
-    """The limit and the fuzzy distance in a search's last argument: a map, or the limit alone."""
+    """Parse a search's last argument, an options map or a limit, to (limit, fuzzy distance)."""
     given = {**_DEFAULTS, **config} if isinstance(config, dict) else {**_DEFAULTS, "limit": config}
     limit, distance = given.pop("limit"), given.pop("fuzzy_distance")
     if type(distance) is not int or not 0 <= distance <= 2:
@@ -208,7 +208,7 @@ VECTOR_INFO: Final = (
 
 
 def vector_indexes(root: GraphReads, arguments: Row = ()) -> Iterator[Row]:
-    """All vector indexes; they grow as needed, so the capacity is the size."""
+    """Yield a row per vector index. Indexes grow as needed, so capacity is reported as the size."""
     for info in root.indexes():
         if info.kind != VECTOR:
             continue

@@ -1,1 +1,1 @@
-"""Procedures that CALL reaches, SHOW commands, and changes of the schema."""
+"""Built-in procedures, SHOW commands and schema commands."""

@@ -1,6 +1,6 @@
-"""Procedures that list past states, and the changes in a branch or since a past state.
+"""Procedures that list a database's earlier states, and diff a branch or an earlier state.
 
-Entities are given as maps, because a deleted one is in no graph that the query could read.
+Entities are returned as maps, because the query could not read a deleted entity from its graph.
 """
 
 from __future__ import annotations

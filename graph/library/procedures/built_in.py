@@ -1,4 +1,4 @@
-"""The procedures that clients call when they connect, and whose rows browsers show."""
+"""Basic procedures such as ``db.labels``, which clients and browsers call when they connect."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ COMPATIBLE_VERSION = "5.26.0"
 
 
 def _in_use(root: GraphReads, names: Iterable[str], entity: str) -> Rows:
-    """The given names, and those that an index or a constraint refers to."""
+    """Return a row for each given label or type, and for each that an index or constraint uses."""
     indexed = (name for i in root.indexes() if i.entity == entity for name in i.labels)
     ruled = (rule.label for rule in root.constraints() if rule.entity == entity)
     return [(name,) for name in dict.fromkeys((*names, *indexed, *ruled)) if name]

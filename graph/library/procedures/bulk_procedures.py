@@ -165,7 +165,7 @@ def _check_alive(call: Call, ids: IntArray) -> None:
 
 
 def encode_column(keys: Vector) -> bytes:
-    """Encode integers or strings without nulls as ``rayft.import.find`` takes them."""
+    """Encode a column of non-null integers or strings for ``rayft.import.find``."""
     out = bytearray(len(keys).to_bytes(4, "little"))
     write_vector(out, keys)
     return bytes(out)

@@ -1,8 +1,8 @@
 """``rayft.import.scan`` and ``rayft.import.read``: columnar reads for an import's refresh.
 
 The first gives the ids of a label's nodes, or the ids and ends of a type's relationships. The
-second gives properties for a column of ids. Each call answers with one page: the number of its
-rows, and then its columns as a write set has them (``write_set_codec.py``).
+second gives properties for a column of ids. Each call returns one page: the row count, followed by
+the columns in the encoding of write sets (``write_set_codec.py``).
 
 A hidden property reads as a missing one, so a refresh first asks ``rayft.import.unreadable``.
 """
@@ -31,7 +31,7 @@ PAGE_ROWS_MAX: Final = 65_536
 
 
 def decode_page(page: bytes) -> list[Vector]:
-    """The columns of a page. Raises ``CorruptionError``."""
+    """Decode a page into its columns. Raises ``CorruptionError`` if it is malformed."""
     reader, columns = ByteReader(bytes(page), 0, len(page)), []
     count = reader.u32()
     while reader.position < reader.end:

@@ -40,14 +40,20 @@ Row = tuple[Any, ...]
 
 
 def identifier(root: GraphReads, number: int, place: int = _AFTER_ALL) -> str:
-    """The identifier of a change, or of a transaction's end, after which reading resumes."""
+    """Encode a change identifier, the cursor after which a client resumes reading.
+
+    It names change ``place`` of transaction ``number``, and by default that transaction's end.
+    """
     database = UUID(root.database).bytes
     packed = _IDENTIFIER.pack(_VERSION, database, number, place, root.changes.timeline())
     return urlsafe_b64encode(packed).decode()
 
 
 def _position(root: GraphReads, text: str) -> tuple[int, int]:
-    """Decode an identifier to a transaction and a place in it. Raises ``GraphError``."""
+    """Decode a change identifier to (transaction number, position in the transaction).
+
+    Raises ``GraphError`` if it is invalid or too old.
+    """
     try:
         version, database, number, place, timeline = _IDENTIFIER.unpack(urlsafe_b64decode(text))
     except (ValueError, struct.error):
@@ -108,7 +114,7 @@ def _metadata(root: GraphReads, name: str, values: list[Any]) -> dict[str, Any]:
 
 
 def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
-    """Run ``db.cdc.query``, making rows lazily so that no transaction is whole in memory."""
+    """Run ``db.cdc.query``. Rows are streamed, never built for a whole transaction at once."""
     root = call.root
     _check_enabled(root)
     start, selectors = arguments

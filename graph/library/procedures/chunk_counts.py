@@ -54,8 +54,8 @@ TypeCounts = Counter[tuple[int, str]]
 class ChunkCounts:
     """The entities of one storage chunk, grouped and counted.
 
-    A group of nodes is named by its labels, and one of relationships by its type and the labels
-    of both ends.
+    Nodes are grouped by their labels. Relationships are grouped by their type and the labels of
+    both end nodes.
     """
 
     number: int  # the number of the chunk
@@ -148,7 +148,10 @@ def _counted(
 
 
 def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
-    """The counters of all nodes by chunk; groups are in the order of their first nodes."""
+    """Return the node counts of all chunks, keyed by chunk number. Stale chunks are recounted.
+
+    Within a chunk, groups are ordered by their first node.
+    """
     labels = root.labels_members
     found: dict[int, ChunkCounts] = {}
     for number in root.alive.order():
@@ -172,7 +175,7 @@ def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
 def relationship_counts(
     root: Root, nodes: dict[int, ChunkCounts], budget: Budget
 ) -> Iterator[ChunkCounts]:
-    """The counters of all relationships. ``nodes`` is what ``node_counts`` has returned."""
+    """Yield the relationship counts of each chunk. ``nodes`` is the result of ``node_counts``."""
     labels: _NodeLabels | None = None
     # Caches, by ``id()``, whether a set of earlier node counts is still valid. Each entry keeps its
     # object alive, so that the id is not reused.

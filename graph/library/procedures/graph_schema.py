@@ -1,9 +1,9 @@
 """Infers a graph's schema: its label combinations, their properties, and their relationships.
 
-Browsers and tools that write queries by themselves ask for it
-(``procedures/schema_procedures.py``). A survey adds up the counters that the chunks of nodes and
-relationships keep (``chunk_counts.py``). Both privileges and counters are per label, type and key,
-so the result for a restricted user is obtained by filtering the counters.
+Browsers and query-generating tools request this schema (``procedures/schema_procedures.py``). A
+survey adds up the counters that the chunks of nodes and relationships keep (``chunk_counts.py``).
+Both privileges and counters are per label, type and key, so the result for a restricted user is
+obtained by filtering the counters.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ __all__ = ["SchemaGroup", "Survey", "survey"]
 
 @dataclass(slots=True)
 class SchemaGroup:
-    """Nodes with the same labels, or relationships of one type."""
+    """Statistics on the nodes with one set of labels, or on the relationships of one type."""
 
     labels: tuple[str, ...]
     count: int = 0
@@ -49,7 +49,7 @@ class SchemaGroup:
 class Survey:
     """The groups of a graph's nodes and relationships, and the connections between them.
 
-    Relationships are counted when they are first asked for, which may raise ``LimitError``.
+    Relationships are counted lazily, which may raise ``LimitError``.
     """
 
     def __init__(self, root: GraphReads, budget: Budget, properties: bool) -> None:
@@ -74,14 +74,17 @@ class Survey:
 
     @cached_property
     def relationships(self) -> dict[str, SchemaGroup]:
-        """The relationships of each type, in the order of the catalog."""
+        """The relationship statistics for each type, in the order of the catalog."""
         found = self._groups(of_nodes=False, with_ends=False)
         order = sorted((name for (name,) in found), key=self._root.type_names.ids.__getitem__)
         return {name: found[name,] for name in order}
 
     @cached_property
     def connections(self) -> dict[tuple[str, int, int], SchemaGroup]:
-        """Relationship statistics by (type, source, target). The last two index ``nodes``."""
+        """Relationship statistics keyed by (type, source group, target group).
+
+        The two groups are indexes into ``nodes``.
+        """
         places = {group.labels: place for place, group in enumerate(self.nodes)}
         numbers, found = self._root.type_names.ids, []
         for (name, *ends), group in self._groups(of_nodes=False).items():

@@ -21,7 +21,7 @@ _ARGUMENTS = "Neo.ClientError.General.InvalidArguments"
 
 
 def index_options(kind: str, options: Any) -> Options:
-    """All options of an index, defaults included, by name.
+    """Validate an index's OPTIONS, and return its settings, including defaults, as pairs.
 
     Args:
         options: the value after OPTIONS; None if there is none.

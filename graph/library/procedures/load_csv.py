@@ -48,7 +48,7 @@ class CsvForm:
 
     delimiter: str = ","
     quote: str = '"'
-    # Lines that are not well-formed are left out.
+    # Whether to skip malformed lines.
     ignore_bad: bool = False
 
 

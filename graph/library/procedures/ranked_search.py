@@ -97,7 +97,10 @@ def _index(call: Call, name: object, entity: str, kinds: tuple[str, ...]) -> Ind
 
 
 def _ids_of(entity: str, given: Any) -> list[int]:
-    """The ids of a list of entities. Null is an empty list, so that it never widens a search."""
+    """Return the ids of the entities in the ``among`` option of a search.
+
+    Null counts as an empty list, so it matches nothing rather than everything.
+    """
     given = [] if given is None else given
     allowed = {NodeRef if entity == NODE else RelationshipRef, type(None)}
     if not isinstance(given, (list, tuple)) or not allowed.issuperset(map(type, given)):
@@ -106,7 +109,7 @@ def _ids_of(entity: str, given: Any) -> list[int]:
 
 
 def _ranked(call: Call, sources: list[_IndexQuery], count: int, ids: Sequence[int] | None) -> Hits:
-    """The ``count`` best hits. An index whose query is null takes no part."""
+    """Search the indexes, and return the ``count`` best hits. Null queries are skipped."""
     asked = [source for source in sources if source.query is not None]
     if not asked or not count:
         return _NO_HITS

@@ -45,7 +45,7 @@ __all__ = ["check_droppable", "constraint_of", "free_name", "schema_write_set", 
 
 
 def evaluated_options(command: SchemaCommand, context: Context) -> Any:
-    """The value of the map after OPTIONS; None: there is none."""
+    """Evaluate a schema command's OPTIONS map. Returns None if it has none."""
     if command.options is None:
         return None
     one_row = Chunk({}, 1)
@@ -61,7 +61,7 @@ def schema_write_set(
     *,
     allows_nested: bool = False,
 ) -> WriteSet:
-    """The write set of a command; empty if IF [NOT] EXISTS says that nothing is to be done."""
+    """Translate a schema command to a write set; empty if IF [NOT] EXISTS makes it a no-op."""
     write_set = WriteSet(allows_nested=allows_nested)
     if isinstance(options, list):
         command, options = _called(command, options)

@@ -21,7 +21,7 @@ __all__ = ["SCHEMA_PROCEDURES", "chunk", "described", "java_type", "joined_label
 
 Row = tuple[Any, ...]
 
-# Types as the Java API of Neo4j calls them.
+# Maps value types to their names in Neo4j's Java API.
 _JAVA = {
     "BOOLEAN": "Boolean",
     "DATE": "Date",
@@ -104,7 +104,7 @@ _LABEL_GRAPH = (("nodes", "list of node"), ("relationships", "list of relationsh
 
 
 def _visualization(call: Call, arguments: Row) -> list[Chunk]:
-    """Nodes and relationships that stand for labels and types. Their ids are negative."""
+    """Return the schema as a virtual graph of labels and relationship types, with negative ids."""
     joined = joined_labels(survey(call.root, call.budget, properties=False))
     labels = {label: -number for number, label in enumerate(call.root.labels(), 1)}
     nodes = [Node(id, (label,), _shown_label(call.root, label)) for label, id in labels.items()]

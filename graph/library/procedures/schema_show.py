@@ -1,11 +1,11 @@
 """The SHOW commands that the engine answers by itself.
 
-Each is a procedure (``show.py`` makes a query of the command), so YIELD, WHERE and RETURN work on
-it. Its only argument lists the types to show, such as RANGE for SHOW RANGE INDEXES. An empty list
-shows all rows.
+Each is a procedure (``show.py`` rewrites the command to a query), so YIELD, WHERE and RETURN work
+on it. Its only argument lists the types to show, such as RANGE for SHOW RANGE INDEXES. An empty
+list shows all rows.
 
-Columns are those of Neo4j 5 and, for the INFO commands, of Memgraph. What this engine does not keep
-(when an index was last read, say) is null.
+Columns are those of Neo4j 5 and, for the INFO commands, of Memgraph. A column that this engine does
+not track, such as an index's last read, is null.
 """
 
 from __future__ import annotations
@@ -263,13 +263,13 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
 
 
 def shown_indexes(root: GraphReads) -> list[dict[str, Any]]:
-    """The rows of SHOW INDEXES, by the names of their columns."""
+    """The rows of SHOW INDEXES, as dictionaries keyed by column name."""
     rows = _index_rows(root)
     return [dict(zip(SHOW_COLUMNS["indexes"], row, strict=True)) for row in rows]
 
 
 def shown_constraints(root: GraphReads) -> list[dict[str, Any]]:
-    """The rows of SHOW CONSTRAINTS, by the names of their columns."""
+    """The rows of SHOW CONSTRAINTS, as dictionaries keyed by column name."""
     rows = map(_constraint_row, _numbered(root.constraints()))
     return [dict(zip(SHOW_COLUMNS["constraints"], row, strict=True)) for row in rows]
 
@@ -382,7 +382,7 @@ def _index_row(number: int, index: Index, owner: ConstraintInfo | None) -> Row:
 
 
 def _create_index(info: IndexInfo, kind: str) -> str:
-    """A command that would make an index that no constraint owns."""
+    """Generate the CREATE INDEX statement for an index that no constraint owns."""
     name = quoted_name(info.name)
     if info.kind == LABEL:
         return f"CREATE {'' if info.entity == NODE else 'EDGE '}INDEX ON :{quoted_name(info.label)}"
@@ -407,7 +407,7 @@ def _literal(value: str | int | bool) -> str:
 
 
 def _pattern(info: IndexInfo | ConstraintInfo) -> tuple[str, list[str]]:
-    """The pattern and the properties of an index or constraint, as its command has them."""
+    """Format the pattern and the properties for an index's or constraint's CREATE statement."""
     variable = "n" if info.entity == NODE else "r"
     labels = info.labels if isinstance(info, IndexInfo) else (info.label,)
     label = "|".join(map(quoted_name, labels))
@@ -478,7 +478,11 @@ def _create_constraint(info: ConstraintInfo) -> str:
 
 
 def _constraint_info(root: GraphReads) -> Iterator[Row]:
-    """The constraints on nodes in Memgraph's form. A key constraint is listed as two."""
+    """Yield the rows of Memgraph's SHOW CONSTRAINT INFO, which covers only nodes.
+
+    A key constraint is listed as a uniqueness constraint plus one existence constraint per
+    property.
+    """
     for info in root.constraints():
         if info.entity != NODE:
             continue
@@ -495,7 +499,7 @@ def _constraint_info(root: GraphReads) -> Iterator[Row]:
 
 
 def _field(name: str, kind: str) -> dict[str, Any]:
-    """An argument or a result of a procedure, as SHOW PROCEDURES has it."""
+    """Describe a procedure's argument or output column for SHOW PROCEDURES."""
     shown = type_name(kind)
     return {"name": name, "description": f"{name} :: {shown}", "type": shown, "isDeprecated": False}
 
@@ -527,7 +531,7 @@ def _procedure_row(procedure: Procedure) -> Row:
 
 
 def signature(procedure: Procedure) -> str:
-    """``name(argument = default :: TYPE) :: (column :: TYPE)``."""
+    """Format a signature, such as ``name(argument = default :: TYPE) :: (column :: TYPE)``."""
     first = len(procedure.inputs) - len(procedure.defaults)
     inputs = []
     for place, (name, kind) in enumerate(procedure.inputs):
@@ -539,7 +543,7 @@ def signature(procedure: Procedure) -> str:
 
 
 def _default(value: Any) -> str:
-    """A default value as Cypher writes it."""
+    """Format an argument's default value for a signature."""
     if value is None:
         return "null"
     return str(value).lower() if isinstance(value, bool) else repr(value)

@@ -23,14 +23,14 @@ __all__ = ["procedure_name", "show_query"]
 
 
 def procedure_name(command: ShowCommand) -> str:
-    """The name of the procedure that gives the rows; no client can register such a name."""
+    """The name of the internal procedure behind a SHOW command. No client can register it."""
     return f"@show {command.what}"
 
 
 def show_query(
     command: ShowCommand, columns: tuple[str, ...], shown: tuple[str, ...] = (), text: str = ""
 ) -> Query:
-    """The command as ``CALL ... YIELD ... [WITH * ORDER BY ...] WHERE ... RETURN ...``.
+    """Rewrite SHOW to ``CALL ... YIELD ... [WITH * ORDER BY ...] WHERE ... RETURN ...``.
 
     ``shown`` are the default columns without YIELD; empty means all. ``text`` is the statement's
     text, in which errors point to a position.

@@ -1,4 +1,4 @@
-"""What SHOW FUNCTIONS shows: one row for each signature of a function."""
+"""The rows of SHOW FUNCTIONS, one for each signature of a function."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Procedures for tools: the database's identity, settings, statistics, and Memgraph's schema.
 
-Answers are those that a tool can rely on: a setting is listed only if it is true here. Rayft does
-not collect queries, and says so.
+A Neo4j setting is listed only if it also applies to Rayft. The procedures for Neo4j's query
+collection report that Rayft does not collect queries.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ def _checked_name(root: GraphReads, arguments: Row) -> list[Row]:
 def of_gateways(
     name: str, inputs: Columns, outputs: Columns, text: str, defaults: Row = ()
 ) -> Procedure:
-    """Declare a procedure that gateways answer, so that the engine can list it."""
+    """Declare a stub for a procedure that only gateways can run, so that the engine lists it."""
 
     def refuse(root: GraphReads, arguments: Row) -> list[Row]:
         raise _not_by_itself(name)

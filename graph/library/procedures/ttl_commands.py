@@ -28,7 +28,7 @@ _DAY_SECONDS: Final = PERIOD_UNITS["d"]
 
 
 def ttl_write_set(action: str, given: Mapping[str, Any], schema: Schema, now: Moment) -> WriteSet:
-    """The write set of a command (``parser/ttl.py``); empty if it changes nothing."""
+    """Translate a TTL command (``parser/ttl.py``) to a write set; empty if nothing changes."""
     before, after = schedule_of(schema), None
     if action == "create":
         after = _enabled(before, given, epoch_nanos(now) // NANOS_PER_SECOND)

@@ -137,7 +137,7 @@ def user_procedure(
 
 
 def python_value(value: Any, source: EntitySource) -> Any:
-    """Convert a value of the engine to the form in which a user's code gets it."""
+    """Convert an internal value to a Python value that is safe to pass to user-defined code."""
     return _copied(materialise(value, source))
 
 

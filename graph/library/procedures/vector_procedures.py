@@ -79,7 +79,7 @@ def query_vectors(name: str, entity: str, call: Call, arguments: tuple[Any, ...]
         arguments: the name of the index, how many to find, and a vector.
 
     Raises:
-        GraphError: there is no such index, or it cannot answer for the vector.
+        GraphError: there is no such index, or the count or the vector is invalid.
     """
     index: VectorIndex = searched_index(call, name, arguments[0], VECTOR, entity)
     count, query = arguments[1:]

@@ -1,1 +1,1 @@
-"""Triggers: what a transaction has changed, and the variables and statements that see it."""
+"""Triggers: a transaction's change events, and the variables and statements that use them."""

@@ -160,7 +160,7 @@ def _is_note(root: Root, entity: str, id: int) -> bool:
 
 
 def _ids(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[int]:
-    """The ids that the steps name and that exist in ``root``."""
+    """The ids of the entities that write steps touch and ``root`` has, without progress notes."""
     exists, pages = _existence(root, entity), _pages(steps, budget)
     return [id for ids in pages for id in ids if exists(id) and not _is_note(root, entity, id)]
 
@@ -226,7 +226,7 @@ def _size(value: Any) -> int:
 
 
 def _entities(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[Any]:
-    """The distinct entities that the steps name and that exist in ``root``, with properties."""
+    """Read from ``root`` the distinct entities that write steps touch, with their properties."""
     ids = [*dict.fromkeys(_ids(steps, entity, root, budget))]
     read = root.nodes if entity == NODE else root.relationships
     found: list[Any] = []
@@ -244,7 +244,7 @@ def _as_updates(created: Node | Relationship) -> list[tuple[Any, ...]]:
     return [*values, *[(created.id, label, True) for label in labels]]
 
 
-# --------------------------------------------------------------------- as bytes, for a backlog
+# ------------------------------------------------------- serialization for a trigger's backlog
 
 
 def encode_events(events: Events) -> bytes:
@@ -271,7 +271,7 @@ def _fields(entity: Node | Relationship) -> list[Any]:
 
 
 def decode_events(data: bytes) -> Events:
-    """Read what ``encode_events`` has written. Raises ``CorruptionError``."""
+    """Decode the output of ``encode_events``. Raises ``CorruptionError`` if it is damaged."""
     events: Events = {}
     values = _values(data)
     try:

@@ -69,7 +69,10 @@ def _triggers(call: Call) -> Mapping[str, Trigger]:
 
 
 def _listed(call: Call) -> list[Trigger]:
-    """All triggers. Tools ask for them when they connect, so an empty list needs no privilege."""
+    """Return all triggers, after checking the user's right to list them.
+
+    An empty list needs no privilege, because tools request the list when they connect.
+    """
     if triggers := list(_triggers(call).values()):
         call.budget.require(Right.ADMINISTER, LIST_TRIGGERS)
     return triggers

@@ -1,6 +1,6 @@
-"""The statement of a trigger as the engine runs it, and which statements a trigger may have.
+"""Validates a trigger's statement, and rewrites it for the engine.
 
-Memgraph's predefined variables are in scope everywhere in a statement, also behind WITH and inside
+Memgraph's predefined variables are in scope everywhere in a statement, even after WITH and inside
 subqueries. Parameters are, too. So each use of such a variable is rewritten as a parameter, and the
 engine then needs to know nothing of triggers.
 """
@@ -51,7 +51,10 @@ class Body(NamedTuple):
 
 @lru_cache(maxsize=_BODIES_MAX)
 def body_of(definition: TriggerDefinition) -> Body:
-    """Work out how a trigger runs. Raises ``CypherError`` if its statement is wrong."""
+    """Rewrite a trigger's statement, and determine the events and variables that it needs.
+
+    Raises ``CypherError`` if the statement is invalid.
+    """
     text, fired_by = definition.statement, kinds_of(definition.entity, definition.event)
     known = APOC if definition.apoc_phase else MEMGRAPH
     if not definition.apoc_phase:

@@ -1,8 +1,8 @@
 """The predefined variables of Memgraph's triggers, and the parameters of APOC's.
 
-Both are made of the same events, when the trigger runs. A created or updated entity is the one in
-the graph of that moment, and is left out if it has been deleted since. A deleted entity is a
-virtual one, with the labels and properties that it had before the transaction.
+Both are built from the same events when the trigger runs. A created or updated entity is read from
+the graph at that time, and is omitted if it has since been deleted. A deleted entity is a virtual
+one, with the labels and properties that it had before the transaction.
 """
 
 from __future__ import annotations

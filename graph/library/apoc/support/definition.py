@@ -10,9 +10,9 @@
     def node(call, labels, props):
         yield (call.changes.create_node(labels, props),)
 
-SHOW FUNCTIONS and SHOW PROCEDURES show the signature as it is written; the number of arguments,
-their types and what is taken for those left out are read from it. Implementations get values of the
-engine: references for nodes, relationships and paths. Where a MAP is declared, they get a map.
+SHOW FUNCTIONS and SHOW PROCEDURES show the signature as it is written; the arguments' number, types
+and defaults are parsed from it. Implementations get the engine's internal values, with references
+for nodes, relationships and paths. Where a MAP is declared, they get a map.
 """
 
 from __future__ import annotations
@@ -163,7 +163,7 @@ class Collected(NamedTuple):
 
 
 class Namespace:
-    """The functions, by names in lower case, and the procedures of one module."""
+    """Registers one module's functions (keyed by lower-case name), aggregates and procedures."""
 
     def __init__(self) -> None:
         self.functions: dict[str, Function] = {}
@@ -189,11 +189,11 @@ class Namespace:
         """Declare a function.
 
         Args:
-            nulls: it is called also if its first argument is null; else the result is null then.
+            nulls: call it even if its first argument is null. By default, that gives null.
             context: its first parameter is the ``Context`` of the run.
             volatile: two calls may give different results.
             asserts: its purpose is to fail for some rows.
-            vector: its form for whole columns, which gets the arguments unchecked.
+            vector: its vectorized implementation, which gets the arguments unchecked.
         """
         name, _, rest = signature.partition("(")
         arguments = _Arguments(name, rest.rpartition(") :: ")[0])
@@ -318,7 +318,7 @@ def _kind(type: str) -> str:
 
 
 def failure(message: str) -> GraphError:
-    """The error of a procedure that cannot do what it was asked for."""
+    """Build a ProcedureCallFailed error."""
     return CypherArgumentError(message, code=FAILED)
 
 

@@ -1,12 +1,13 @@
-"""Paths from a node by filters on relationships and labels, which ``apoc.path`` walks.
+"""Enumerates the paths from a node that pass relationship and label filters, for ``apoc.path``.
 
 https://neo4j.com/docs/apoc/current/graph-querying/expand-paths-config/
 
-A filter of labels has a letter before each: ``+`` or nothing (only through these), ``-`` (never
-through these), ``>`` (paths end here, and go on), ``/`` (paths end here, and stop). Commas separate
-the steps of a sequence that repeats, in filters of relationships too. Below ``minLevel`` no path
-ends or stops, but ``+`` and ``-`` apply. With ``beginSequenceAtStart: false`` the first filter of
-relationships is used once, and the sequence begins at the node that it leads to.
+Each label in a label filter has a prefix: ``+`` or none (allowlist), ``-`` (denylist), ``>`` (end
+node: the path is returned and extended) or ``/`` (terminator: the path is returned, but not
+extended). Commas separate the steps of a sequence that repeats, in filters of relationships too.
+Below ``minLevel`` no path ends or stops, but ``+`` and ``-`` apply. With
+``beginSequenceAtStart: false`` the first filter of relationships is used once, and the sequence
+begins at the node that it leads to.
 """
 
 from __future__ import annotations
@@ -37,7 +38,7 @@ _VERDICTS_MAX = 256
 
 
 class _FilterVerdict(NamedTuple):
-    """What a filter says of a path: whether it is a result, and whether it is extended."""
+    """A filter's decision on a path: whether to return it, and whether to extend it."""
 
     included: bool
     continued: bool
@@ -65,10 +66,10 @@ class _LabelFilter:
         return _LabelFilter(*(tuple(found[sign]) for sign in "+->/"))
 
     def judge(self, labels: frozenset[str], ends_only: bool, too_short: bool) -> _FilterVerdict:
-        """The verdict on a path to a node with these labels.
+        """Decide whether to return and to extend a path whose last node has these labels.
 
         Args:
-            ends_only: some step names where paths end, so no other path is a result.
+            ends_only: the filter has end or terminator labels, so only paths to those are returned.
             too_short: the path is shorter than ``minLevel``.
         """
 
@@ -131,14 +132,14 @@ class Expansion:
     terminators: frozenset[int]
     allowed: frozenset[int]
     denied: frozenset[int]
-    # The results of ``by_labels`` so far.
+    # Caches the results of ``by_labels``.
     _verdicts: dict[tuple[tuple[str, ...], int], _FilterVerdict] = field(
         default_factory=dict, init=False
     )
 
     @staticmethod
     def of(root: GraphReads, config: Mapping[str, Any]) -> Expansion:
-        """Read the configuration of a path expansion. Raises ``ValueError`` if it is wrong."""
+        """Parse the configuration of a path expansion. Raises ``ValueError`` if it is wrong."""
         from_start = bool(config.get("beginSequenceAtStart", True))
         labels, types = _filters(config, from_start)
         uniqueness = str(config.get("uniqueness") or "RELATIONSHIP_PATH").upper()
@@ -249,7 +250,7 @@ class _Visited:
 def expand(
     call: Call, start: Sequence[NodeRef], wanted: Expansion, allowance: StepAllowance | None = None
 ) -> Iterator[PathRef]:
-    """The paths that begin at some nodes, the shortest first unless asked for depth first."""
+    """Enumerate the paths from the ``start`` nodes, breadth first or depth first."""
     root, has_label_filter = call.root, wanted.has_label_filter
     seen = _Visited(wanted.uniqueness)
     waiting: deque[PathRef] = deque()

@@ -25,7 +25,7 @@ def formatted(text: str, values: Sequence[Any]) -> str:
     """Fill a format string's specifiers with values, as Java's ``String.format`` does.
 
     Raises:
-        ValueError: a place has no value, or one of the wrong type.
+        ValueError: a specifier has no value, or one of the wrong type.
     """
     parts: list[str] = []
     at = used = last = 0

@@ -1,4 +1,4 @@
-"""Reads the arguments by which APOC's procedures select nodes, relationships and types."""
+"""Parses the arguments by which APOC's procedures select nodes, relationships and types."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def nodes_of(root: GraphReads, value: Any) -> Iterator[NodeRef]:
     """Resolve an argument to nodes. It may be a node, an id, an element id, or a list of those.
 
     Raises:
-        ValueError: it means something else, or a node that is not there.
+        ValueError: the argument is none of these, or names a node that does not exist.
     """
     yield from _entities(root, value, NodeRef, node_number, "nodes_alive")
 

@@ -30,7 +30,7 @@ _NESTING_MAX = 10
 
 
 def with_variables(text: str, names: Mapping[str, Any]) -> str:
-    """The statement with parameters bound to variables of the same names."""
+    """Prefix a statement with ``WITH $x AS x, ...``, so that its parameters are also variables."""
     items = ", ".join(f"${name} AS {name}" for name in map(quoted_name, names))
     return f"WITH {items} {text}" if items else text
 
@@ -48,7 +48,7 @@ def prepare_statement(context: Context, text: str, *, writes: bool) -> Any:
     """Prepare a nested statement, to be run within the statement of ``context``.
 
     Raises:
-        GraphError: it is wrong, or it changes the graph where only reading is allowed.
+        GraphError: the statement is invalid, or writes where only reading is allowed.
     """
     if context.nesting >= _NESTING_MAX:
         raise LimitError(f"Statements are nested more than {_NESTING_MAX} levels deep.")
@@ -90,10 +90,10 @@ def _names_default_database(text: str) -> bool:
 def rows_of(
     execution: Execution, prepared: Any, given: Mapping[str, Any]
 ) -> Iterator[dict[str, Any]]:
-    """The rows of a prepared statement, as maps of values of the engine.
+    """Run a prepared nested statement, and yield each row as a map of internal values.
 
     Raises:
-        GraphError: it fails, or it calls what the user may not call.
+        GraphError: the statement fails, or the user lacks the right to one of its calls.
     """
     context = execution.context
     for name in prepared.shape.analysed.functions:

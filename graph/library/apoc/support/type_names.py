@@ -1,4 +1,4 @@
-"""Types of values by the names that APOC has for them."""
+"""APOC's names for the types of values."""
 
 from __future__ import annotations
 

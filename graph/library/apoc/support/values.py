@@ -36,7 +36,7 @@ def identity(value: Any) -> Any:
 
 
 def text_of(value: Any) -> str:
-    """A value as text, as Java's ``toString`` gives it."""
+    """Convert a value to text, as Java's ``toString`` does."""
     check_size(value, texts=True)
     return _text(value)
 
