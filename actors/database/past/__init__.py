@@ -1,1 +1,1 @@
-"""The past of databases: the states that they had, kept for a time. See DESIGN.md."""
+"""Time travel: a database's *past* is the history of its earlier states. See DESIGN.md."""

@@ -1,4 +1,4 @@
-"""A journal: the write sets that lead from a retained root to each later state.
+"""A time-travel journal: the write sets that lead from a retained snapshot to each later state.
 
 It has one record for each log entry that wrote to the database::
 
@@ -40,7 +40,7 @@ class Mark(NamedTuple):
 
 
 def appended(journal: ChangeLog, mark: Mark, write_sets: Sequence[bytes]) -> ChangeLog:
-    """The journal with a record of the write sets that lead to the state at ``mark``."""
+    """Return the journal extended by the write sets that lead to the state at ``mark``."""
     parts = [_MARK.pack(*mark)]
     for encoded in write_sets:
         parts += _LENGTH.pack(len(encoded)), encoded
@@ -48,7 +48,10 @@ def appended(journal: ChangeLog, mark: Mark, write_sets: Sequence[bytes]) -> Cha
 
 
 def records(journal: ChangeLog, shift: int) -> Iterator[tuple[Mark, bytes]]:
-    """Yield each record with its mark, the oldest first. Raises ``CorruptionError``."""
+    """Yield each record with its position, oldest first. Raises ``CorruptionError``.
+
+    ``shift`` is added to the positions' log indexes.
+    """
     for _, record in journal.transactions(0):
         yield Mark(*_MARK.unpack_from(record)).shifted(shift), record
 
@@ -63,14 +66,14 @@ def write_sets_of(record: bytes) -> Iterator[WriteSet]:
 
 
 def as_root(journal: ChangeLog) -> Root:
-    """The form in which a checkpoint can store a journal."""
+    """Wrap a journal in an otherwise empty root, so that a checkpoint can store it."""
     root = Root.empty()
     root.changes = journal
     return root
 
 
 def journal_in(root: Root | StoredRoot | None) -> ChangeLog:
-    """The journal that ``as_root`` has wrapped. An empty one need not be stored."""
+    """Unwrap a journal that ``as_root`` has wrapped. None gives an empty journal."""
     return ChangeLog() if root is None else opened(root).changes
 
 

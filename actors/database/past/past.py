@@ -1,4 +1,6 @@
-"""One database's past: a sequence of *periods*, each a retained root and the journal after it.
+"""A database's time-travel history, or *past*.
+
+It is a sequence of *periods*, each a retained graph snapshot and a journal of the writes after it.
 
 A period ends when replaying its journal would take about two seconds. The write that ends it is not
 journaled: the graph after it is retained instead, which costs a fork. So a bulk load, a mass
@@ -57,7 +59,7 @@ _NUMBERS_PER_DATABASE: Final = 2**28
 
 
 class Period(Struct, array_like=True, gc=False):
-    """A section of a database's past: a retained snapshot, and the states until the next one."""
+    """A section of a database's history: a snapshot, and the journaled writes up to the next."""
 
     serial: int  # counts a database's periods from 1
     start: Mark  # the position of the retained root
@@ -89,12 +91,12 @@ class _StoredPast(Struct, array_like=True):
 
 
 def database_of(number: int) -> int:
-    """The number of the database whose past has the root with this number."""
+    """The number of the database whose history includes the stored graph ``number``."""
     return (FIRST_NUMBER - number) // _NUMBERS_PER_DATABASE
 
 
 def retained(root: Root, *, with_triggers: bool) -> Root:
-    """A fork of a graph without what the past leaves out, such as projections and changes."""
+    """Fork a graph for time travel, without its projections and captured changes."""
     fork = root.fork()
     fork.changes, fork.projections = ChangeLog(), ProjectionCatalog()
     fork.triggers = root.triggers.without_errors() if with_triggers else NO_TRIGGERS
@@ -118,7 +120,7 @@ def reset_root(earlier: Root, present: Root, *, with_backlogs: bool) -> Root:
 
 
 class Past:
-    """The states of database ``number``, from ``oldest`` on.
+    """The time-travel history of database ``number``: all its states from ``oldest`` on.
 
     Only the state machine's thread changes it. Any thread may use ``latest`` and ``marks``.
     """
@@ -129,7 +131,7 @@ class Past:
         self.periods: tuple[Period, ...] = ()
         self.stays: tuple[Stay, ...] = ()  # the groups that held the database before, oldest first
         self.arrived = 0  # the log index at which the database moved here
-        self.sizes: dict[int, int] = {}  # the bytes of periods by their serials (``space.py``)
+        self.sizes: dict[int, int] = {}  # each period's bytes, keyed by its serial (``space.py``)
         self.measured = b""  # the ``stored_name`` at which ``sizes`` was measured
         self._shelf = shelf
         self._open = 0, ChangeLog()  # the serial and the journal of the last period
@@ -191,7 +193,7 @@ class Past:
         return Mark(index, time_ms, root.node_count, root.relationship_count)
 
     def end_period(self, present: Root) -> None:
-        """Retain the present graph, so that the states before it can be forgotten."""
+        """Start a new period at the current graph, so that earlier states can be discarded."""
         if self.periods[-1].end != self.periods[-1].start:
             self._begin_period(self.latest, present, self.periods[-1].has_triggers)
 
@@ -212,9 +214,9 @@ class Past:
         self.stays = tuple(s for s in self.stays if s.last + s.shift >= self.oldest.log_index)
 
     def arrive(self, group: int, last: int, index: int) -> None:
-        """Renumber the past of a database that has moved here from ``group``.
+        """Renumber the history of a database that has moved here from ``group``.
 
-        The past ends at index ``last`` of that group's log, and continues at ``index`` of this
+        The history ends at index ``last`` of that group's log, and continues at ``index`` of this
         group's log.
         """
         by = -last - 1
@@ -226,7 +228,7 @@ class Past:
             period.shift += by
 
     def drop(self) -> None:
-        """Let go of everything. The past must not be used afterwards."""
+        """Remove all stored snapshots and journals. This object must not be used afterwards."""
         self._release(self.periods)
         self._shelf.remove(self._numbers(0)[0])
 
@@ -238,7 +240,11 @@ class Past:
     # ----------------------------------------------------------------- reading
 
     def translated(self, position: PastPosition, own_group: int) -> PastPosition | None:
-        """Translate a position to this past's indexes; None if the database was elsewhere then."""
+        """Translate a client's bookmark position to the log indexes that this history uses.
+
+        Returns None if the bookmark's group did not hold the database at that index. A position
+        that is a time is returned unchanged.
+        """
         if not position.is_index:
             return position
         group, index = place_of(position.value)
@@ -261,14 +267,14 @@ class Past:
         )
 
     def period_at(self, position: PastPosition) -> tuple[Period, Mark | None]:
-        """The period that has a position, and the start of the next one if there is one."""
+        """The period that contains ``position``, and the start of the next period, if any."""
         place = self._place(position)
         assert place >= 0, "callers compare the position with the oldest state"
         period, *later = self.periods[place : place + 2]
         return period, later[0].start if later else None
 
     def roots_of(self, period: Period) -> list[Root | StoredRoot | None]:
-        """A period's retained root and its journal, as a checkpoint has them or will get them."""
+        """Look up a period's snapshot and its stored journal, which may lack the newest records."""
         return [self._shelf.get(number) for number in self._numbers(period.serial)]
 
     def journal_of(self, period: Period) -> Root | StoredRoot | None:
@@ -311,13 +317,13 @@ class Past:
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
 
     def saved_roots(self) -> dict[int, Root | StoredRoot]:
-        """All roots from which ``load`` makes this past again, by their numbers."""
+        """Save this history, and return all roots that ``load`` needs, keyed by graph number."""
         self.save()
         numbers = (n for s in (0, *(p.serial for p in self.periods)) for n in self._numbers(s))
         return {n: root for n in numbers if (root := self._shelf.get(n)) is not None}
 
     def move_to(self, shelf: Shelf) -> None:
-        """Put this past's roots on another shelf, and use that one from now on."""
+        """Copy this history's snapshots and journals to ``shelf``, and use that from now on."""
         for number in (n for period in self.periods for n in self._numbers(period.serial)):
             if (root := self._shelf.get(number)) is not None:
                 shelf.put(number, root)
@@ -329,17 +335,17 @@ class Past:
 
     @property
     def stored_name(self) -> bytes:
-        """A hash of this past as the newest checkpoint stores it; empty if it is not stored."""
+        """A hash of this history as the newest checkpoint stores it; empty if it is not stored."""
         listed = self._shelf.stored.get(self._numbers(0)[0])
         return listed.top if isinstance(listed, StoredGraph) else b""
 
     def stored_roots(self) -> dict[int, list[Root | StoredRoot | None]]:
-        """The roots of each period in the newest checkpoint, by the period's serial."""
+        """Each period's snapshot and journal in the newest checkpoint, keyed by its serial."""
         stored = self._shelf.stored
         return {p.serial: list(map(stored.get, self._numbers(p.serial))) for p in self.periods}
 
     def load(self) -> bool:
-        """Load the past that ``save`` put on the shelf; return whether there was one."""
+        """Load the history that ``save`` has stored; return whether there was one."""
         for _, listed in journal_in(self._shelf.get(self._numbers(0)[0])).transactions(0):
             stored = msgpack.decode(listed, type=_StoredPast)
             self.oldest, self.periods = stored.oldest, stored.periods
@@ -350,6 +356,6 @@ class Past:
 
 
 def _work(write_set: WriteSet, root: Root) -> int:
-    """The work of applying a write set. A change of the schema may read the whole graph."""
+    """Estimate the cost of replaying a write set. A schema change may read the whole graph."""
     rows = root.node_count + root.relationship_count if write_set.has_schema else write_set.rows
     return _ROW_WORK * rows + _STEP_WORK * (len(write_set.steps) + len(write_set.triggers))

@@ -1,4 +1,4 @@
-"""The pasts of all databases of a server, and a small cache of states built from them."""
+"""The time-travel histories of a server's databases, and a small cache of rebuilt past states."""
 
 from __future__ import annotations
 
@@ -24,17 +24,19 @@ BUILT_STATES_MAX: Final = 4
 
 
 class Pasts:
-    """The past of each database that keeps one, by the database's number.
+    """The time-travel history of each database that keeps one, keyed by database number.
 
     It belongs to the state machine's thread. Any thread may call ``get``.
     """
 
     def __init__(self) -> None:
         self.shelf = Shelf()
-        self.damaged: set[int] = set()  # the databases whose pasts could not be loaded
+        self.damaged: set[int] = set()  # the databases whose histories could not be loaded
         self._by_number: dict[int, Past] = {}
         self._unsaved: dict[Past, None] = {}  # an ordered set
-        self._built: dict[PastState, bool] = {}  # whether each was used lately; the newest is last
+        # The LRU cache of rebuilt states, newest last. A value says whether the state was used
+        # since the last ``drop_unused``.
+        self._built: dict[PastState, bool] = {}
 
     def __bool__(self) -> bool:
         return bool(self._by_number)
@@ -43,13 +45,13 @@ class Pasts:
         return self._by_number.get(number)
 
     def to_change(self, number: int) -> Past | None:
-        """Like ``get``, for a caller that changes the past."""
+        """Like ``get``, but also mark the history as changed, for the next checkpoint."""
         if (past := self._by_number.get(number)) is not None:
             self._unsaved[past] = None
         return past
 
     def in_turn(self, count: int) -> list[Past]:
-        """Return up to ``count`` pasts, round-robin across calls."""
+        """Return up to ``count`` histories, round-robin across calls."""
         found = list(islice(self._by_number.values(), count))
         # Rotate by building a new dictionary, so that other threads never miss an entry.
         if len(found) < len(self._by_number):
@@ -59,13 +61,13 @@ class Pasts:
     def begin(
         self, number: int, index: int, time_ms: int, root: Root, *, with_triggers: bool
     ) -> None:
-        """Start a database's past at ``root``. Any earlier past of it must have been ended."""
+        """Start a database's history at ``root``. Any earlier history must have been erased."""
         past = Past(number, self.shelf)
         past.restart(index, time_ms, root, with_triggers=with_triggers)
         self._by_number[number], self._unsaved[past] = past, None
 
     def end(self, number: int) -> None:
-        """Erase a database's past, if it has one."""
+        """Erase a database's history, if it has one."""
         if number in self.damaged:
             self.damaged.remove(number)
             for root in self.shelf.stored:
@@ -77,7 +79,7 @@ class Pasts:
             self._built = {state: used for state, used in self._built.items() if state.past != past}
 
     def load(self, number: int, roots: Roots) -> Past | None:
-        """Load a database's past from ``roots``, if they have one. Raises ``CorruptionError``."""
+        """Load a database's history from ``roots``, if it is there. Raises ``CorruptionError``."""
         shelf = Shelf()
         shelf.restore(roots, {})
         if not (past := Past(number, shelf)).load():
@@ -87,7 +89,7 @@ class Pasts:
         return past
 
     def take_over(self, number: int, others: Pasts) -> None:
-        """Replace a database's past by the one in ``others``, and remove it from ``others``."""
+        """Move a database's history here from ``others``, replacing the current one."""
         self.end(number)
         if (past := others._by_number.pop(number, None)) is not None:
             past.move_to(self.shelf)
@@ -98,7 +100,7 @@ class Pasts:
     def find(
         self, past: Past, position: PastPosition, present: Root, index: int
     ) -> PastState | Recipe:
-        """Return the state at ``position`` if it is at hand, or else a ``Recipe`` to build it.
+        """Return the state at ``position`` if current or cached, or else a ``Recipe`` for it.
 
         ``present`` is the current graph, as of the log index ``index``.
         """
@@ -120,7 +122,10 @@ class Pasts:
         )
 
     def root_at(self, record: DatabaseRecord, index: int, present: Root) -> Root:
-        """A database's graph at a log index that an entry names. Raises ``GraphError``."""
+        """Build a database's graph as of a log index, for a logged reset or branch.
+
+        Raises ``GraphError`` if the history is damaged or does not reach back that far.
+        """
         if record.number in self.damaged:
             raise DamageError(f"the past of the database '{record.name}' is damaged")
         past = self.get(record.number)
@@ -134,7 +139,7 @@ class Pasts:
         return (found.build() if isinstance(found, Recipe) else found).root.fork()
 
     def remember(self, state: PastState) -> None:
-        """Keep a built state for the next transactions, in place of the least recently used."""
+        """Cache a rebuilt state. If the cache is full, evict the least recently used one."""
         if self.get(state.past.number) is state.past:
             self._built.pop(state, None)
             self._built[state] = True
@@ -148,13 +153,13 @@ class Pasts:
     # ----------------------------------------------------------------- checkpoints
 
     def save(self) -> None:
-        """Store all changed pasts in the ``Shelf``, for the next checkpoint."""
+        """Store all changed histories in the ``Shelf``, for the next checkpoint."""
         for past in self._unsaved:
             past.save()
         self._unsaved.clear()
 
     def restore(self, records: Iterable[DatabaseRecord]) -> None:
-        """Load these databases' pasts, after the ``Shelf`` has been restored from a checkpoint."""
+        """Load these databases' histories, once the ``Shelf`` is restored from a checkpoint."""
         found, self.damaged = {}, set()
         for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
             try:

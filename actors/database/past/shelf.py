@@ -1,4 +1,7 @@
-"""Holds the roots of all pasts: in memory until a checkpoint stores them, and then on disk."""
+"""Stores the earlier graph versions and journals that time-travel queries read.
+
+They stay in memory until a checkpoint has written them, and are then read from its files.
+"""
 
 from __future__ import annotations
 
@@ -7,11 +10,11 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["FIRST_NUMBER", "Shelf"]
 
-FIRST_NUMBER = -(2**41)  # the highest number of a root on a shelf
+FIRST_NUMBER = -(2**41)  # time-travel data is stored under this graph number and lower ones
 
 
 class Shelf:
-    """Stores the immutable roots of all pasts, under numbers that no database uses.
+    """Stores the immutable snapshots and journals for time travel, under reserved graph numbers.
 
     Only the state machine's thread changes it. Any thread may call ``get``.
     """
@@ -45,6 +48,6 @@ class Shelf:
         }
 
     def restore(self, stored: Roots, unsaved: Roots) -> None:
-        """Take the roots of a snapshot in place of all others."""
+        """Replace all contents with the roots of a restored snapshot."""
         self.stored = stored
         self.changes = {number: unsaved[number] for number in unsaved if number <= FIRST_NUMBER}

@@ -1,4 +1,4 @@
-"""The space that a past takes, and which of its states are to be forgotten.
+"""Measures the disk space of time-travel history, and decides which old states to discard.
 
 Space is measured in the newest checkpoint. A block counts for the newest period that has it, and
 for none if the present graph has it. So forgetting the oldest period frees just its bytes.
@@ -17,8 +17,8 @@ from rayft.graph.storage.base.blocks import blocks_of
 
 __all__ = ["limit_of", "measure", "oldest_to_keep", "used_bytes"]
 
-# Without the option pastLimit, a past may take ``_DEFAULT_BYTES`` plus twice its largest graph. So
-# the state before the deletion of a whole graph is kept, whatever its size.
+# Without the option pastLimit, a history may take ``_DEFAULT_BYTES`` plus twice its largest graph.
+# So the state before the deletion of a whole graph is kept, whatever its size.
 _DEFAULT_BYTES: Final = 2**30
 _DEFAULT_GRAPHS: Final = 2
 
@@ -26,7 +26,7 @@ _DEFAULT_GRAPHS: Final = 2
 def measure(
     present: object, periods: Mapping[int, Sequence[object]], check: Callable[[], None]
 ) -> dict[int, int]:
-    """Measure the bytes of each period. ``periods`` maps serials to roots.
+    """Measure the bytes of each period of a history. ``periods`` maps serials to roots.
 
     Only roots that a checkpoint has stored are counted.
 
@@ -49,18 +49,21 @@ def measure(
 
 
 def used_bytes(past: Past) -> int:
-    """The bytes that a past took when it was last measured, less what was forgotten since."""
+    """A history's size at its last measurement, less the periods discarded since."""
     return sum([past.sizes.get(period.serial, 0) for period in past.periods])
 
 
 def limit_of(record: DatabaseRecord, past: Past) -> int:
-    """The bytes that a database's past may take."""
+    """The size limit of a database's time-travel history, in bytes."""
     largest = max(period.graph_bytes for period in past.periods)
     return record.past_bytes_max or _DEFAULT_BYTES + _DEFAULT_GRAPHS * largest
 
 
 def oldest_to_keep(record: DatabaseRecord, past: Past, now_ms: int) -> Mark:
-    """The first state of the oldest period that the database's retention and limit allow."""
+    """The oldest state to keep under the database's retention time and size limit.
+
+    History is discarded only in whole periods.
+    """
     excess = used_bytes(past) - limit_of(record, past)
     ends = [*(period.start for period in past.periods[1:]), past.latest]
     oldest = past.oldest

@@ -29,11 +29,11 @@ class ServerSettings:
     digest_entries: int = limits.DIGEST_ENTRIES
     digest_seconds: float = limits.DIGEST_SECONDS
     queries: QuerySettings = DEFAULT_QUERIES
-    # The newest format that it reads and writes (``formats.py``).
+    # The newest data format that this server reads and writes (``formats.py``).
     newest_format: int = formats.NEWEST
     channel_port: int = 0  # the TCP port for other hosts; 0 if all servers are on this host
     preferred_leaders: tuple[int, ...] = ()  # the most preferred first
     # See ``raft/lease.py``. With 0, every linearizable read needs a confirmation by a majority.
     read_lease_ms: int = limits.READ_LEASE_MS
-    transport: str = "sockets"  # "ray": its messages and ticks are calls of Ray actors
+    transport: str = "sockets"  # with "ray", messages and ticks are sent as Ray actor calls
     group: int = 0  # see ``groups/DESIGN.md``

@@ -1,8 +1,9 @@
-"""Notices that the server loop was stalled, and publishes when its next turn is due.
+"""Detects stalls of the server loop, and publishes when its next iteration, or *turn*, is due.
 
-The loop has a turn at least every two heartbeat intervals: if no event brings one, the timer does.
-A turn that comes much later than it was due shows a stall, which the Raft core is told before any
-other event (``raft/stalls.py``). During the stall, the gateway sees the same in the server's pulse.
+The loop has a turn at least every two heartbeat intervals, triggered by the timer if there is no
+event. A turn that comes much later than it was due reveals a stall, of which the Raft core is
+notified before any other event (``raft/stalls.py``). The gateway detects a stall while it lasts,
+from the server's liveness record (``rpc/pulse.py``).
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from rayft.actors.raft.messages import Stalled, Tick
 
 __all__ = ["StallDetector", "WritePulse"]
 
-# Takes the fields of a ``rpc.pulse.Beat``.
+# Writes the server's liveness record. Its arguments are the fields of an ``rpc.pulse.Beat``.
 WritePulse = Callable[[int, int, int, int], None]
 
 

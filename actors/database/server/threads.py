@@ -56,12 +56,13 @@ __all__ = ["LogThread", "MachineThread", "start_thread"]
 # A follower applies entries that nobody waits for in batches (*runs*) of this size. If elected, it
 # must first apply its pending run, which takes about 50 ms.
 RUN_BYTES_MAX = 64 * 1024
-# The smaller run size of a follower that serves reads, since a read waits for the pending run.
+# The smaller batch size of a follower that serves reads, since a read waits for the pending batch.
 READ_RUN_BYTES_MAX = 8 * 1024
-# A follower applies a larger run outside the loop's thread, where it would delay acknowledgements
-# by some milliseconds.
+# A follower applies a batch above this size in another thread. In the server loop it would delay
+# acknowledgements by some milliseconds.
 LONG_RUN_BYTES = 4 * 1024
-# The limit on entries in a run. With more unapplied, the server would count as busy in an election.
+# The limit on entries in a batch. With more unapplied, the server would count as busy in an
+# election.
 RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 # The delay after the last append before the commit index is written by itself.
 NOTE_SECONDS = 0.1
@@ -272,7 +273,7 @@ class MachineThread:
         self._wanted = 0  # a snapshot of at least this log index is wanted
         self._needed = 0  # like ``_wanted``, but for a snapshot that is mandatory
         self._is_owed = False  # a snapshot is wanted even if the log has not grown
-        self._building_seen = -1  # ``BUILDING.progress`` at the last look for new indexes
+        self._building_seen = -1  # ``BUILDING.progress`` at the last check for new indexes
         self._spawn = spawn
         self._clock = clock
         self._thread_time = thread_time
@@ -434,9 +435,9 @@ class MachineThread:
         self.lane.submit(task)
 
     def save_before_end(self, seconds: float) -> None:
-        """Take a last snapshot if a restart would have much to apply; wait up to ``seconds``.
+        """Take a last snapshot if a restart would replay a long log; wait up to ``seconds``.
 
-        Another thread calls this, and the server works on meanwhile.
+        Another thread calls this, and the server keeps running meanwhile.
         """
 
         def task() -> None:

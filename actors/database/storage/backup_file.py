@@ -20,8 +20,8 @@ Format 3 holds no graphs, but lists their blocks, which lie beside it (``backup/
     stream   sections as in format 2, but each database has a ``BlockList``: the graph's digest and
              UUID, 16 bytes each, and the names of its blocks, the top one last
 
-On the way from a server, sections with the number -2 come between those. They hold the blocks that
-the client lacks (``packed_blocks.py``).
+While a server streams such a backup, it interleaves sections with the number -2. They hold the
+blocks that the client lacks (``packed_blocks.py``).
 
 Formats 4 and 5 are formats 2 and 3 with a manifest (``backup_manifest.py``), which has the number
 -3 and follows the directory. They may also hold the graphs of branches and of their bases.
@@ -175,7 +175,7 @@ class BackupContents:
 
     head: BackupHead
     directory: DatabaseDirectory
-    # The size of each graph's file of format 1, by the number of its database.
+    # The size of each graph's embedded file of format 1, keyed by database number.
     sizes: Mapping[int, int]
     # The block list of each graph by database number, in formats 3 and 5.
     lists: Mapping[int, BlockList] = field(default_factory=dict)
@@ -305,7 +305,7 @@ def write_pieces(
     manifest: Manifest,
     pieces: Iterable[tuple[int | None, bytes]],
 ) -> Iterator[bytes]:
-    """Yield the bytes of a file of format 4 or 5, with pieces that ``read_pieces`` has found."""
+    """Yield a backup file of format 4 or 5, assembled from the output of ``read_pieces``."""
     numbers: dict[int | None, int] = {None: _BLOCKS}
     numbers.update((one.number, _section_of(one)) for one in graph_records(directory, manifest))
     sections = (one for number, data in pieces for one in _numbered(numbers[number], [data]))
@@ -335,7 +335,7 @@ def _head_fields(
     place: LogPlace,
     digest_of: Callable[[Root], bytes],
 ) -> dict[str, Any]:
-    """The fields of a ``DatabasesHead`` that its graphs and their place in the log determine."""
+    """Compute a ``DatabasesHead``'s log position, entity counts and digest."""
     nodes = relationships = 0
     for record in directory:
         root = graph_of(record)
@@ -443,7 +443,7 @@ def _block_list(data: bytes) -> BlockList:
 
 
 def take_blocks(reader: FileReader, take: Callable[[PackedBlock], None]) -> Iterator[bytes]:
-    """Call ``take`` with each block that a server sends, and yield the file without them."""
+    """Split a streamed backup: pass its blocks to ``take``, and yield the rest as a file."""
 
     def stream() -> Iterator[bytes]:
         splitter = RecordSplitter()
@@ -477,7 +477,10 @@ def _sections(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
 def read_graph_file(
     pieces: Iterable[bytes], load: Callable[[Iterable[bytes]], Root] = read_snapshot
 ) -> Root:
-    """Read a file of format 1 and verify its graph's digest. ``load`` makes a root of an image."""
+    """Load a backup file of format 1, and verify its graph's digest.
+
+    ``load`` builds the graph from its serialized image.
+    """
     reader = read_in_order(pieces)
     head = typed_head(reader, BackupHead, ONE_GRAPH)
     root = load(reader.stream())
@@ -519,7 +522,7 @@ class _InOrder(FileReader):
 def read_backup(
     reader: FileReader, check: Callable[[], None] = lambda: None
 ) -> tuple[BackupHead, Root]:
-    """The only graph in a backup, with its UUID, checked as a whole.
+    """Load and verify a backup that holds exactly one graph; return its header and the graph.
 
     ``check`` is called after each piece of the file, and may raise.
     """
@@ -540,7 +543,7 @@ def read_backup(
 def load_backup(
     parts: Sequence[bytes | memoryview], check: Callable[[], None] = lambda: None
 ) -> Root:
-    """The only graph in a backup file that is given in parts."""
+    """Load the only graph of a backup file whose bytes are given as consecutive ``parts``."""
     read, size = read_parts(parts)
     return read_backup(FileReader(read, size, MAGIC), check)[1]
 

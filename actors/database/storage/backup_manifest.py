@@ -18,7 +18,7 @@ __all__ = ["BackupJobKind", "BackupRequest", "GroupState", "Manifest", "graph_re
 
 
 class BackupJobKind(Struct, frozen=True):
-    """The kind of command that makes a backup. ``backup/retention.py`` decides by it."""
+    """Describes the job that makes a backup. Retention (``backup/retention.py``) depends on it."""
 
     every_seconds: int = 0  # the interval of a schedule; 0 for a single run
     archives_log: bool = False
@@ -67,7 +67,7 @@ class GroupState(Struct, frozen=True):
         return structs.replace(self, directory=directory, unknown=unknown, counts={})
 
     def own_directory(self, joined: DatabaseDirectory) -> DatabaseDirectory:
-        """The group's whole directory, without branches: the reverse of ``relative_to``."""
+        """Rebuild the group's list of databases, without branches; reverses ``relative_to``."""
         own = DatabaseDirectory.decode(self.directory)
         records = {one.number: one for one in (*joined, *own)}
         return own.with_records(records[number] for number in sorted(records.keys() - self.unknown))

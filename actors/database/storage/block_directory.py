@@ -1,4 +1,4 @@
-"""The block files in a server's directory of snapshots: their numbers, and how long they live."""
+"""Numbers, opens and removes the block files in a server's snapshot directory."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ __all__ = ["BlockDirectory", "CheckpointDraft"]
 
 @dataclass(frozen=True, slots=True, eq=False)
 class CheckpointDraft:
-    """A checkpoint that is being written or received: the one that it builds on, and its file."""
+    """A checkpoint that is being written or received, with its predecessor and its new files."""
 
     base: Checkpoint
     file: BlockWriter
@@ -124,7 +124,7 @@ class BlockDirectory:
         return damage.keeper.on_missing(name, what)
 
     def correct(self, names: Iterable[bytes]) -> None:
-        """Mend the damaged blocks that the parity of their files restores. This takes long."""
+        """Repair the damaged blocks ``names`` from their files' parity, if possible. Slow."""
         base = self.base
         rows = list(filter(None, map(base.table.get, names)))
         for number in sorted({row.file for row in rows}):
@@ -133,7 +133,7 @@ class BlockDirectory:
                 self.damage.mend(name, data)
 
     def correct_all(self) -> None:
-        """Verify all blocks, and mend those that the parity restores."""
+        """Verify all blocks, and repair the damaged ones from their files' parity if possible."""
         places = [row[:4] for row in self.base.table.rows().tolist()]
         self.correct(place[0] for place in places if not self.base.files[place[1]].is_sound(place))
 
@@ -158,7 +158,7 @@ class BlockDirectory:
                 self._base_name, self.base = "", Checkpoint.empty()
 
     def begin(self) -> CheckpointDraft:
-        """Begin a checkpoint. Its base's files and its own are kept until ``end``."""
+        """Start a new checkpoint. Its files and its predecessor's are kept until ``end``."""
         with self._lock:
             draft = CheckpointDraft(
                 self.base, self._new_file(), self.begin_series(), self._prepared
@@ -167,7 +167,7 @@ class BlockDirectory:
             return draft
 
     def end(self, draft: CheckpointDraft) -> None:
-        """End a checkpoint whose manifest is in the directory now, or never will be."""
+        """Release a draft, after its checkpoint's manifest was written or it was abandoned."""
         draft.file.close()
         draft.lasting.close()
         with self._lock:
@@ -180,7 +180,10 @@ class BlockDirectory:
         return BlockWriter(self._disk, self._directory, number, self._on_bad_block)
 
     def renumber(self, draft: CheckpointDraft, file: BlockFile) -> tuple[int, BlockFile | None]:
-        """Link a file under a new number, which is kept until ``end``, if that is possible."""
+        """Hard-link a block file under a new number, and return the number and the new file.
+
+        The file is None if it cannot be linked. The link is protected from removal until ``end``.
+        """
         with self._lock:
             number, self._next_number = self._next_number, self._next_number + 1
             draft.links.append(number)

@@ -32,8 +32,8 @@ ALIGNMENT = 16
 # A block file is synced whenever it has grown by this many bytes, so that the log's syncs on the
 # same disk never wait for a whole file.
 SYNC_BYTES = 8 * 2**20
-# Small blocks are written, and read back, in portions of this size. Each system call lets go of the
-# interpreter's lock, and a busy server takes milliseconds to return it.
+# Small blocks are written, and read back, in portions of this size. Each system call releases the
+# GIL, and a busy server takes milliseconds to return it.
 _PORTION_BYTES = 128 * 1024
 _SUFFIX = ".blocks"
 
@@ -59,7 +59,7 @@ def file_number(name: str) -> int | None:
 
 
 class _MissingFile:
-    """Stands for a file that is gone."""
+    """An empty stand-in for a block file that is missing."""
 
     view = memoryview(b"")
 
@@ -70,9 +70,9 @@ class _MissingFile:
 class BlockFile:
     """An open file of blocks. It stays readable after its removal, while anything refers to it.
 
-    Its blocks end at ``length``. A file that is shorter, or missing, has a ``loss``, and the blocks
-    that it lacks are damaged. ``is_verified`` says that this process has just written the file.
-    Thread-safe.
+    Its blocks end at ``length``. If the file is shorter or missing, ``loss`` describes that, and
+    the blocks that it lacks count as damaged. ``is_verified`` says that this process has just
+    written the file. Thread-safe.
     """
 
     def __init__(
@@ -168,7 +168,7 @@ class BlockFile:
 
 
 def _read_verified(read: Callable[[int, int], bytes], place: Place, path: str) -> bytes | str:
-    """The bytes of a block, or a text that says what is wrong with it."""
+    """Read a block and verify its checksum. Returns its bytes, or else an error message."""
     name, _, offset, size = place
     try:
         data = read(offset, size)
@@ -179,11 +179,11 @@ def _read_verified(read: Callable[[int, int], bytes], place: Place, path: str) -
     return data
 
 
-Files: TypeAlias = Mapping[int, BlockFile]  # by their numbers
+Files: TypeAlias = Mapping[int, BlockFile]  # keyed by file number
 
 
 class MappedBlock(PeekableExtent):
-    """A block in its file: what a graph holds as an ``Extent``. It keeps the file open."""
+    """A graph's reference (``Extent``) to a block in a file. It keeps the file open."""
 
     __slots__ = ("_file", "_place")
 
@@ -223,7 +223,7 @@ class BlockWriter:
         self._synced = 0
         self._unwritten = bytearray()
         self._parity = Parity()
-        self._read_back = 0, b""  # the offset and the bytes of the last portion
+        self._read_back = 0, b""  # a read cache: the offset and the bytes last read from the file
 
     def add(self, name: bytes, data: bytes) -> Place:
         """Append a block. It is not durable before ``finish``."""
@@ -268,7 +268,7 @@ class BlockWriter:
         return data[offset - start : offset - start + size]
 
     def finish(self) -> Files:
-        """Make the file durable, and open it. There is none if no block was added."""
+        """Sync the file, and return it opened, keyed by its number; empty if it has no block."""
         if self._file is None:
             return {}
         self._write()

@@ -45,9 +45,10 @@ _Rows: TypeAlias = npt.NDArray[Any]  # an array with the dtype ``ROW``
 
 
 class Row(NamedTuple):
-    """A block's place, and how often live directories list it.
+    """A row of the block table: a block's location, and its reference counts.
 
-    There are two counts, because a leaf may happen to have the same bytes as a directory.
+    References as a leaf and as a directory block are counted separately, because a leaf may happen
+    to have the same bytes as a directory block.
     """
 
     name: bytes
@@ -71,7 +72,7 @@ def encode_rows(rows: Iterable[Row]) -> bytes:
 
 
 def decode_rows(data: bytes) -> dict[bytes, Row]:
-    """The rows by their names. Raises ``ValueError`` if ``data`` does not hold whole rows."""
+    """Decode table rows, keyed by block name. Raises ``ValueError`` if ``data`` is truncated."""
     return {row[0]: Row(*row) for row in np.frombuffer(data, ROW).tolist()}
 
 
@@ -114,10 +115,12 @@ class Settled:
 
 
 class BlockTable:
-    """Both levels of the table. It does not change once its checkpoint is written.
+    """Maps the names of a checkpoint's live blocks to their locations and reference counts.
+
+    It does not change once its checkpoint is written.
 
     Args:
-        recent: a row that is not live hides the settled one.
+        recent: rows that override the sorted ``settled`` ones; one without references deletes.
         used: the live bytes of each file that has any, with padding and the settled rows.
         size: the bytes of all live blocks.
     """
@@ -133,7 +136,7 @@ class BlockTable:
         self.recent = dict(recent or {})
         self.used = dict(used or {})
         self.size = size
-        self._repeated = 0  # recent rows in all manifests since rows were last settled
+        self._repeated = 0  # the total of recent rows written to manifests since the last merge
 
     def copy(self) -> BlockTable:
         table = BlockTable(self.settled, self.recent, self.used, self.size)

@@ -32,7 +32,7 @@ def stored_catalog(directory: Path) -> Catalog:
 
 
 class CatalogFile:
-    """Keeps the file up to date, and removes the data of dropped groups. For any thread."""
+    """Keeps ``groups.json`` up to date, and removes the data of dropped groups. Thread-safe."""
 
     def __init__(self, directory: DataDirectory) -> None:
         self._directory = directory

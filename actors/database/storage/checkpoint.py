@@ -63,7 +63,7 @@ class CheckpointManifest:
 
     @staticmethod
     def decode(data: bytes) -> CheckpointManifest:
-        """Raises ``CorruptionError`` if the bytes are not a manifest."""
+        """Decode a manifest. Raises ``CorruptionError`` if it is malformed."""
         try:
             top, name, file, offset, length, size, count = _HEAD.unpack_from(data)
             end = _HEAD.size + count * _FILE.size
@@ -89,7 +89,7 @@ class CheckpointManifest:
 
 
 class Checkpoint:
-    """A manifest with its open files. It is a graph's ``BlockSource`` of blocks, for any thread."""
+    """An open checkpoint: a manifest and its block files, as a ``BlockSource``. Thread-safe."""
 
     def __init__(
         self, manifest: CheckpointManifest, files: Files, shared: Shared | None = None
@@ -160,7 +160,7 @@ class StoredGraph:
 
 
 class StoredGraphs(StoredRoots):
-    """All graphs of a checkpoint by their numbers."""
+    """All graphs of a checkpoint, keyed by graph number."""
 
     def __init__(self, checkpoint: Checkpoint) -> None:
         self.checkpoint = checkpoint

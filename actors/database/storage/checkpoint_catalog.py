@@ -1,4 +1,4 @@
-"""The upper blocks of a checkpoint, which say what graphs and databases it has.
+"""The top-level blocks of a checkpoint, which list its graphs and databases.
 
 A checkpoint is one tree of blocks (``graph/storage/base/blocks.py``). Its top lists *pages*, so
 that a change of one database among thousands writes one page:
@@ -28,7 +28,7 @@ _NUMBER = struct.Struct("<q")
 
 class _GraphPage(NamedTuple):
     name: bytes
-    tops: Mapping[int, bytes]  # by the number of the graph
+    tops: Mapping[int, bytes]  # the name of each graph's top block, keyed by graph number
 
 
 class _DatabasePage(NamedTuple):
@@ -65,7 +65,7 @@ class CheckpointCatalog:
 
     @property
     def suspended(self) -> set[int]:
-        """The numbers of the databases whose stored graphs lack writes."""
+        """The numbers of the databases that were suspended for damage, and so lack later writes."""
         pages = self.database_pages
         return set(pages[0].contents.get("suspended", ())) if pages else set()
 
@@ -80,9 +80,9 @@ class CheckpointCatalog:
         """Build the next catalog, and write its new blocks to ``sink``, which has the old ones.
 
         Args:
-            tops: the graphs that differ; None removes one.
-            databases: all pages of the directory. One that is the same object as before must not
-                have changed.
+            tops: the new top block of each changed graph; None removes the graph.
+            databases: all pages of the database directory. A page that is the same object as
+                before is assumed to be unchanged.
         """
         graph_pages = self._changed_graph_pages(tops, sink)
         known = {id(page.contents): page for page in self.database_pages}

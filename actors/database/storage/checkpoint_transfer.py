@@ -1,4 +1,4 @@
-"""A checkpoint on its way to another server, which takes only the blocks that it lacks.
+"""Transfers a checkpoint to another server, which fetches only the blocks that it lacks.
 
 A checkpoint travels like a snapshot file, as one run of bytes that is fetched by offsets::
 
@@ -46,7 +46,7 @@ def sent_bytes(file_bytes: int, manifest: CheckpointManifest) -> int:
 
 
 class Outgoing:
-    """The bytes that a checkpoint is sent as. No block leaves unless it was verified."""
+    """A checkpoint as a byte stream for another server. Each block is verified before sending."""
 
     def __init__(self, manifest_file: bytes, checkpoint: Checkpoint) -> None:
         place = checkpoint.manifest.settled
@@ -172,7 +172,10 @@ class BlockReceiver:
                 self._list_blocks(Settled(row.place, block))
 
     def _accepts_loss(self, row: Row, block: bytes) -> bool:
-        """Whether a block is a placeholder that may be stored. It is then noted as damaged."""
+        """Whether to accept ``block`` as a placeholder for a block that the sender has lost.
+
+        If so, the block is recorded as damaged.
+        """
         damage = self._blocks.damage
         if block != placeholder(row.name, row.size) or damage.keeper.may_have_last_copy():
             return False

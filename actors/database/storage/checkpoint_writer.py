@@ -51,7 +51,7 @@ class WrittenCheckpoint:
     oldest_merged: float  # the lowest number of a file from which blocks have moved
 
     def sizes(self) -> dict[str, int]:
-        """The figures for the server's log."""
+        """The checkpoint's sizes, as fields for a log message."""
         return {
             "new_bytes": self.new_bytes,
             "moved_bytes": self.moved_bytes,
@@ -61,7 +61,7 @@ class WrittenCheckpoint:
 
 
 class CheckpointWriter(MendingSink):
-    """Writes the checkpoint of a ``draft``. It is the graphs' ``Sink``.
+    """Writes the blocks of a new checkpoint. It is the ``Sink`` to which graphs are written.
 
     ``rest`` is called after each piece of work, and may sleep.
     """
@@ -134,7 +134,8 @@ class CheckpointWriter(MendingSink):
                 raise
         catalog = catalog.changed(tops, databases, self)
         if not self._count(catalog.top, base.manifest.top):
-            with suppress(CorruptionError):  # a live directory is damaged, too
+            # A directory block that is still in use is damaged, too.
+            with suppress(CorruptionError):
                 self._count_anew(catalog.top)
         mended = self._write_copies()
         new_bytes = self._file.size
@@ -158,7 +159,7 @@ class CheckpointWriter(MendingSink):
         )
 
     def _changes(self, roots: Roots) -> Changes:
-        """The graphs that may differ from those of the base."""
+        """The graphs that may have changed since the previous checkpoint."""
         if isinstance(roots, ChangedRoots):
             stored = roots.stored
             if isinstance(stored, StoredGraphs) and stored.checkpoint is self._base:
@@ -166,7 +167,7 @@ class CheckpointWriter(MendingSink):
         return {**dict.fromkeys(self._base.catalog.numbers()), **roots}
 
     def _top_of(self, root: Root | StoredRoot) -> bytes:
-        """Write the blocks of a graph that the base lacks, and return the name of its top."""
+        """Write those of a graph's blocks that are new, and return the name of its top block."""
         if isinstance(root, UploadedBlocks):
             return self._finish(root.write(self))
         if isinstance(root, UploadedGraph):
@@ -181,7 +182,10 @@ class CheckpointWriter(MendingSink):
         return root.top
 
     def _with_sound_indexes(self, graph: StoredGraph) -> bytes | None:
-        """Write a stored graph again if a search index has a damaged block, and return its top."""
+        """Rewrite a stored graph if one of its search indexes has a damaged block.
+
+        Returns the name of the new top block, or None if nothing was rewritten.
+        """
         missing, source = self._blocks.damage.missing, graph.checkpoint
         with suppress(CorruptionError):  # the graph itself is damaged, and needs a repair
             searches = searches_of(DirectoryReader(source, graph.top))
@@ -190,7 +194,7 @@ class CheckpointWriter(MendingSink):
         return None
 
     def _copy_tree(self, top: bytes, source: Checkpoint | UploadedBlocks) -> None:
-        """Copy the blocks that the base lacks from another checkpoint, without opening a graph."""
+        """Copy the missing blocks under ``top`` from ``source``, without opening the graph."""
         row = self._base.table.get(top)
         if (row is not None and row.as_directory) or top in self._copied:
             return
@@ -251,7 +255,7 @@ class CheckpointWriter(MendingSink):
         return is_exact
 
     def _count_anew(self, top: bytes) -> None:
-        """Count all references, which reads every directory."""
+        """Recompute all reference counts from scratch, by reading every directory block."""
         directories, leaves, waiting = Counter([top]), Counter[bytes](), [top]
         while waiting:
             listed = DirectoryReader(self, waiting.pop())
@@ -264,7 +268,7 @@ class CheckpointWriter(MendingSink):
                 self._table.set(Row(name, file, offset, size, leaves[name], directories[name]))
 
     def _write_copies(self) -> list[Place]:
-        """Write the good copies of damaged blocks, and return the damaged places."""
+        """Write the intact copies of damaged blocks, and return the blocks' old locations."""
         self.mended = self._blocks.damage.copies.copy()
         rows = filter(None, map(self._table.get, self.mended))
         damaged = [row for row in rows if row.file in self._base.files]

@@ -73,7 +73,7 @@ class Compaction:
     Args:
         threshold: entries between two snapshots; negative: never.
         snapshot_index: last entry of the newest snapshot.
-        server_id: tells servers apart.
+        server_id: used to stagger the snapshots of different servers.
         snapshot_bytes: size of the newest snapshot.
         copies: whether snapshots come from another server.
         covered: the index and size of each entry up to the snapshot that is still on disk.
@@ -155,7 +155,7 @@ class Compaction:
 
     @property
     def is_outrun(self) -> bool:
-        """Whether a load comes so fast that the checkpoint under way must not pause."""
+        """Whether a bulk load is so fast that the running checkpoint must not be throttled."""
         return self.incremental and OUTRUN_PARTS * self._loaded_bytes >= self._bulk_bytes
 
     @property

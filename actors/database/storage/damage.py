@@ -1,4 +1,4 @@
-"""The blocks that a server has found damaged, and the good copies that it has got of them.
+"""Tracks a server's damaged blocks, and the intact copies that it has obtained of them.
 
 Blocks never change. So a good copy stays in memory, where it answers the reads of the damaged
 place, until the next checkpoint has written it to a new file.
@@ -47,13 +47,13 @@ class Keeper:
         self.on_damage(what)
 
     def on_rot(self, what: str) -> None:
-        """Act on a block that went bad after its mapped bytes were handed out."""
+        """Handle a block that was found corrupted after its mapped bytes were already in use."""
 
     def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
         """Use a block uploaded by a restore to repair its stored copy, if that is damaged."""
 
     def error_of(self, database: int) -> DamageError:
-        """The error for the use of a suspended database."""
+        """The error for a request to a database that is suspended because of damage."""
         return DamageError("This database is damaged.")
 
     def may_have_last_copy(self) -> bool:
@@ -69,7 +69,7 @@ class Keeper:
 
 
 class Damage:
-    """A server's damaged blocks, by their names. Any thread may use it."""
+    """A server's damaged blocks and their intact copies, keyed by block name. Thread-safe."""
 
     def __init__(self, keeper: Keeper) -> None:
         self.keeper = keeper
@@ -80,7 +80,7 @@ class Damage:
         self.copies: dict[bytes, bytes | memoryview] = {}
 
     def mend(self, name: bytes, data: bytes | memoryview) -> None:
-        """Take the verified bytes of a damaged block."""
+        """Keep an intact copy of a damaged block, which then no longer counts as missing."""
         self.copies[name] = data
         self.forget(name)
 

@@ -1,4 +1,4 @@
-"""The disk seam: every byte that must survive goes through here.
+"""The disk abstraction, through which all durable data is written.
 
 The write-ahead log, the snapshots and the identity file use nothing but a ``Disk``, so a test can
 put a simulated one in its place (lost and torn writes, full disk, failing sync). ``FileDisk`` is
@@ -63,7 +63,7 @@ def sync(descriptor: int, *, content_only: bool = False) -> None:
 
 
 def sync_directory(directory: Path) -> None:
-    """Make the names in a directory durable. Windows, where only clients run, has no way to."""
+    """Sync a directory's entries. Does nothing on Windows, where only clients run."""
     if not hasattr(os, "O_DIRECTORY"):
         return
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
@@ -92,7 +92,7 @@ class AppendFile(Protocol):
         """Return only when everything written so far survives a power cut."""
 
     def size(self) -> int:
-        """Bytes in the file, written ones included."""
+        """The file's size in bytes, including writes that are not synced yet."""
 
     def close(self) -> None: ...
 
@@ -136,7 +136,7 @@ class Disk(Protocol):
         """Whether punching a hole in this file discards data as reliably as removing the file."""
 
     def link(self, source: str, target: str) -> bool:
-        """Durably give a mapped file a second name, unless ``punch`` would not work on it."""
+        """Durably hard-link a mapped file. Returns False if ``punch`` would not work on it."""
 
     def is_shared(self, path: str) -> bool:
         """Whether a file has another hard link, or a process still maps it under an old name."""

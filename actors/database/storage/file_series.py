@@ -1,4 +1,4 @@
-"""A series of new block files of a limited size, for blocks that are likely to stay.
+"""Writes long-lived blocks to a series of block files of limited size.
 
 An erasure rewrites each file that has a dead block. So it puts the blocks into files that are as
 small as merging allows, and the next erasure finds most of those unchanged.

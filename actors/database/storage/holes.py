@@ -23,7 +23,7 @@ _PIECE_BYTES = 4 * 2**20
 
 
 def dead_spans(live: Iterable[tuple[int, int]], length: int) -> list[range]:
-    """The bytes of a file outside its ``live`` blocks, which are given by offset and size."""
+    """The byte ranges of a file outside its ``live`` blocks, which are (offset, size) pairs."""
     spans, end = [], 0
     for offset, size in (*sorted(live), (length, 0)):
         if end < offset:
@@ -52,8 +52,8 @@ def punch(disk: Disk, file: BlockFile) -> bool:
     """Durably remove the ``unreachable`` bytes of a renumbered file. Returns whether they are gone.
 
     The parity can reveal dead bytes, too. It is replaced first, so a file with only zeros outside
-    its live blocks is clean. A file whose parity does not fit is left to be copied: it is damaged,
-    or a crash has interrupted this function.
+    its live blocks is clean. A file whose parity does not match is left to be copied: it is
+    damaged, or a crash has interrupted this function.
     """
     if any(syndrome_of(file.read_bytes, file.size)):
         return False

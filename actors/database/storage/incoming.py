@@ -51,7 +51,7 @@ class Incoming:
         return self._file.size() if self._is_image else len(self._beginning)
 
     def take(self, offset: int, data: bytes) -> None:
-        """Take a chunk. If it is damaged or leaves a gap, ``finish`` says so."""
+        """Store a received chunk. If it is damaged or leaves a gap, ``finish`` raises an error."""
         if self._damage is not None:
             return
         try:
@@ -88,7 +88,7 @@ class Incoming:
         beginning.clear()
 
     def finish(self) -> None:
-        """Make all that has come durable. Raises ``CorruptionError`` if it is found damaged."""
+        """Sync all received data. Raises ``CorruptionError`` if it is damaged."""
         if self._damage is not None:
             raise self._damage
         if self._receiver is not None:

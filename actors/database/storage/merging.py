@@ -38,7 +38,7 @@ def blocks_to_move(
     written: int,
     room: float = inf,
 ) -> list[Place]:
-    """The places of the blocks to move out of old files.
+    """Choose the blocks to move out of mostly dead or small files, and return their locations.
 
     Args:
         used: the live bytes of each old file that has any.

@@ -1,4 +1,4 @@
-"""Compressed blocks, as they travel in backups and restores and lie in a folder of backups.
+"""The compressed form of blocks, used in backups, restores and backup folders.
 
 Each block is one *record*::
 
@@ -52,7 +52,7 @@ class PackedBlock(NamedTuple):
 
 
 class RecordSplitter:
-    """Finds the records in bytes that come in pieces of any size."""
+    """Splits a byte stream, fed in pieces of any size, into the records of compressed blocks."""
 
     def __init__(self) -> None:
         self.rest = bytearray()  # the beginning of the next record
@@ -73,7 +73,7 @@ class RecordSplitter:
 
 
 def split_records(data: bytes | memoryview) -> list[PackedBlock]:
-    """The blocks in whole records, unverified. Raises ``CorruptionError``."""
+    """Split complete records into blocks, without verifying them. Raises ``CorruptionError``."""
     splitter = RecordSplitter()
     blocks = splitter.feed(data)
     if splitter.rest:
@@ -82,12 +82,12 @@ def split_records(data: bytes | memoryview) -> list[PackedBlock]:
 
 
 def split_names(data: bytes) -> list[bytes]:
-    """Cut joined names of blocks apart."""
+    """Split concatenated block names into a list."""
     return [data[start : start + NAME_BYTES] for start in range(0, len(data), NAME_BYTES)]
 
 
 class BlockPacker:
-    """Packs those blocks of roots that are not ``known``, each once. It is the roots' ``Sink``."""
+    """A ``Sink`` that compresses the blocks of graphs, skipping ``known`` and repeated ones."""
 
     def __init__(self, known: set[bytes], root_version: int = VERSION) -> None:
         self._root_version = root_version

@@ -1,4 +1,4 @@
-"""The parity at the end of a block file, by which a server repairs a damaged spot by itself.
+"""The parity at the end of a block file, with which a server can repair local damage alone.
 
 Servers store a graph in different blocks, so a block may exist only once in a cluster. The parity
 is the XOR of all stripes of the file's blocks. XORed with the stripes as they are now, it leaves
@@ -28,7 +28,7 @@ _Read = Callable[[int, int], bytes]  # takes an offset and a size, and may raise
 
 
 class Parity:
-    """The XOR of the stripes of some bytes, which come in order."""
+    """Computes the XOR of all ``STRIPE_BYTES``-sized stripes of a byte stream."""
 
     def __init__(self) -> None:
         self._stripe = np.zeros(STRIPE_BYTES, np.uint8)

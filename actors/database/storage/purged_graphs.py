@@ -1,7 +1,7 @@
 """Graphs of a checkpoint without their deleted values (``graph/storage/stored/purging.py``).
 
-The new blocks go to files beside the others. The checkpoint that first has such a graph takes those
-files as they are. Until then no manifest names them, so a start removes them.
+The new blocks go to new block files. The first checkpoint that includes a purged graph reuses those
+files unchanged. Until then no manifest lists them, so a restart removes them.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ __all__ = ["PurgedGraphs"]
 
 
 class PurgedGraphs:
-    """Purges graphs of the newest checkpoint, ``base``, and is their ``Store``.
+    """Rewrites graphs of the newest checkpoint, ``base``, without their deleted values.
 
-    One thread does the work, and another may call ``close`` meanwhile.
+    It is the ``Store`` of the new blocks. One thread does the work, and another may call ``close``
+    meanwhile.
     """
 
     def __init__(self, snapshots: SnapshotStore) -> None:
@@ -60,7 +61,10 @@ class PurgedGraphs:
         raise GraphError("the erasure was cancelled")
 
     def finish(self, tops: Mapping[int, bytes]) -> dict[int, StoredGraph]:
-        """Offer the new files to the next checkpoints, and return the graphs with these tops."""
+        """Offer the new files to later checkpoints, and return the purged graphs.
+
+        ``tops`` maps each graph's number to the top block that ``purge`` has returned.
+        """
         base, series = self.base, self.series
         series.finish()
         self._blocks.prepare(series)
@@ -72,6 +76,6 @@ class PurgedGraphs:
         return {number: StoredGraph(source, top) for number, top in tops.items()}
 
     def close(self) -> None:
-        """Give up the files that no checkpoint has taken."""
+        """Cancel any running purge, and release the new files that no checkpoint uses."""
         self._is_closed = True
         self._blocks.end_series(self.series)

@@ -1,4 +1,4 @@
-"""The graphs in a snapshot: one root for each database, by the database's number."""
+"""The graphs in a snapshot: one root for each database, keyed by database number."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ class StoredRoots(Mapping[int, StoredRoot]):
 
 @dataclass(frozen=True, eq=False)
 class ChangedRoots(Mapping[int, Root | StoredRoot]):
-    """The graphs of a checkpoint with ``changes``. The next checkpoint visits only the changes."""
+    """A checkpoint's graphs overlaid with later ``changes``, which the next checkpoint writes."""
 
     stored: Roots
     changes: Changes
@@ -74,7 +74,7 @@ def root_version(log_format: int) -> int:
 
 
 def checkpoint_version(log_format: int) -> int:
-    """Like ``root_version``, with the indexes that checkpoints have and backups leave out."""
+    """Like ``root_version``, but for checkpoints, which unlike backups store search indexes."""
     if log_format >= formats.PACKED_CHUNKS:
         return SEARCH_VERSION | WITH_PACKS
     return SEARCH_VERSION if log_format >= formats.STORED_SEARCHES else root_version(log_format)

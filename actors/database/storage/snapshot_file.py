@@ -60,12 +60,12 @@ def file_pieces(magic: bytes, head: Mapping[str, Any], stream: Iterable[bytes]) 
 
 
 class FileReader:
-    """Reads what ``file_pieces`` made.
+    """Reads and verifies a snapshot or backup file, as ``file_pieces`` has written it.
 
     Args:
-        read: (offset, size) to bytes; fewer at the end.
+        read: ``read(offset, size)`` returns the file's bytes; fewer than ``size`` at its end.
         size: bytes in the file; None if that is not known beforehand.
-        magic: what it must begin with.
+        magic: the bytes with which the file must begin.
 
     All methods raise ``CorruptionError`` that says where the file is damaged.
     """

@@ -53,7 +53,7 @@ FORMAT_VERSION = 6
 FORMATS = {1: 3, 2: 4, 3: 5} | dict.fromkeys(range(4, formats.NEWEST + 1), FORMAT_VERSION)
 
 _INCOMING = "incoming.part"
-# The assumed growth factor from one image to the next.
+# The safety factor on the next snapshot's expected size, in the check for free disk space.
 ROOM_PART = 1.25
 _LENT_MAX = limits.SNAPSHOT_LEASES_MAX
 
@@ -108,10 +108,10 @@ class SnapshotMeta:
 class SnapshotStore:
     """The snapshots of one server.
 
-    ``write`` runs in a thread of its own, one at a time; ``lend`` and what concerns files from the
-    leader belong to the log's thread, the rest to the machine's.
+    ``write`` runs in a thread of its own, one call at a time. ``lend`` and the methods that receive
+    the leader's files run in the log's thread, and all others in the state machine's.
 
-    ``keeper`` is told by whichever thread finds a damaged block. By default that raises
+    ``keeper`` is notified by whichever thread finds a damaged block. By default that raises
     ``DirectoryRefused``. A store that is ``read_only`` only reads the snapshots of another process.
     With ``has_graphs``, it keeps second copies of its metadata (``spares.py``), and tolerates
     missing blocks.
@@ -138,7 +138,8 @@ class SnapshotStore:
         self._clock = clock
         self._lock = threading.RLock()
         self._leases: dict[int, tuple[str, float]] = {}  # (snapshot name, expiry time) by peer
-        self._checkpoints: dict[str, Checkpoint | None] = {}  # by name; None for an image
+        # Keyed by snapshot name; None for a snapshot in the older, single-file format.
+        self._checkpoints: dict[str, Checkpoint | None] = {}
         self._outgoing: dict[str, Outgoing] = {}
         self._incoming: Incoming | None = None
         self._lacking_bytes = 0  # the bytes that the last checkpoint had no room for
@@ -172,7 +173,7 @@ class SnapshotStore:
         return mark_of(name)[0] if name else 0, checkpoint
 
     def meta(self, name: str) -> SnapshotMeta:
-        """The head of a snapshot's file. That of a checkpoint lacks the directory of databases."""
+        """Read a snapshot's header. For a checkpoint, it does not include the list of databases."""
         return self._open(self._path(name))[0]
 
     def size(self, name: str) -> int:
@@ -336,7 +337,7 @@ class SnapshotStore:
             return min((mark_of(name)[0] for name in self._lent()), default=None)
 
     def _lent(self) -> set[str]:
-        """The files with a lease, limited to the newest ``_LENT_MAX``."""
+        """The names of the newest ``_LENT_MAX`` snapshots that are being sent to peers."""
         now = self._clock()
         self._leases = {p: lease for p, lease in self._leases.items() if lease[1] >= now}
         return set(sorted({name for name, _ in self._leases.values()})[-_LENT_MAX:])
@@ -369,9 +370,9 @@ class SnapshotStore:
     # ----------------------------------------------------------------- from the leader
 
     def receive(self, offset: int, data: bytes) -> int:
-        """Take a chunk of a snapshot from the leader, and return the offset that is needed next.
+        """Store a chunk of the leader's snapshot, and return the offset that is needed next.
 
-        A chunk at offset 0 begins anew.
+        A chunk at offset 0 restarts the transfer.
         """
         if offset == 0:
             self.abandon()
@@ -401,7 +402,7 @@ class SnapshotStore:
             self._incoming = None
 
     def begin_incoming(self, directory: str) -> Incoming:
-        """Begin to receive a snapshot whose file is to wait in ``directory``."""
+        """Start receiving a snapshot, whose file is stored in ``directory``."""
         self.remove_unused_blocks()  # an abandoned transfer may have left many blocks
         return Incoming(self._disk, f"{directory}/{_INCOMING}", self.blocks)
 
@@ -513,7 +514,7 @@ def _name(index: int, term: int) -> str:
 
 
 def mark_of(name: str) -> tuple[int, int]:
-    """Index and term of the snapshot in a file of that name."""
+    """Parse the log index and the term from a snapshot's file name."""
     index, _, term = name.removesuffix(".snapshot").partition("-")
     return int(index), int(term)
 

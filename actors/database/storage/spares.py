@@ -30,7 +30,7 @@ SUFFIX = ".spare"
 
 
 class Spares:
-    """The spare files in a directory of snapshots. Thread-safe."""
+    """Manages the redundant copies of checkpoint metadata in a snapshot directory. Thread-safe."""
 
     def __init__(self, disk: Disk, directory: str) -> None:
         self._disk = disk
@@ -40,7 +40,7 @@ class Spares:
         self._compared: set[str] = set()
 
     def renew(self, newest: Callable[[], tuple[str, Checkpoint]], room_bytes: int) -> None:
-        """Write the spares of the newest checkpoint, as far as they fit, and remove all others."""
+        """Copy the newest checkpoint's metadata to spare files, if they fit; remove old spares."""
         with self._lock:
             name, checkpoint = newest()
             wanted = self._contents(name, checkpoint) if checkpoint.manifest.top else {}
@@ -121,7 +121,10 @@ class Spares:
 
 
 def verified(data: bytes) -> bytes:
-    """The bytes of a snapshot's file. Raises ``CorruptionError`` if they are damaged."""
+    """Verify the checksums of a snapshot file's bytes, and return the bytes.
+
+    Raises ``CorruptionError`` if they are damaged.
+    """
     reader = FileReader(*read_parts([data]), SNAPSHOT_MAGIC)
     reader.head()
     for _ in reader.stream():

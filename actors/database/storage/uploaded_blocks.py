@@ -60,7 +60,7 @@ class UploadedBlocks:
 
     @classmethod
     def stored(cls, top: bytes, source: BlockSource) -> UploadedBlocks:
-        """The blocks that ``write`` has stored. Raises ``CorruptionError``."""
+        """Load the blocks that ``write`` has stored under ``top``. Raises ``CorruptionError``."""
         found, directory = cls(), DirectoryReader(source, top)
         found.description, found._last = directory.data(), directory.data()
         found._blocks = {name: directory.block(name) for name in directory.leaves}
@@ -97,7 +97,7 @@ class UploadedBlocks:
         return twin
 
     def write(self, sink: Sink) -> Steps[bytes]:
-        """Give a sink the blocks that it lacks, and return the name of their directory."""
+        """Write the blocks that ``sink`` lacks; return the name of a block that lists all."""
         listing = DirectoryWriter()
         listing.data(self.description)
         listing.data(self._last)
@@ -108,7 +108,7 @@ class UploadedBlocks:
         return listing.put(sink)
 
     def adopt(self, source: BlockSource) -> None:
-        """Read from ``source`` the blocks that were written to it, which frees their memory."""
+        """Free the memory of the blocks that ``source`` has, and read them from there instead."""
         self.held_bytes = 0
         for block in self._blocks.values():
             block.locate(source)

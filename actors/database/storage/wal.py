@@ -61,7 +61,7 @@ _ENTRY_TYPE, _COMMITTED_TYPE = int(RecordType.ENTRY), int(RecordType.COMMITTED)
 
 
 class WriteAheadLog:
-    """Append frames, sync, compact. One thread at a time.
+    """Appends to, syncs and compacts the write-ahead log. One thread at a time may use it.
 
     Raises:
         DirectoryRefused: the log on disk cannot be used.
@@ -89,7 +89,7 @@ class WriteAheadLog:
         self._spare: Spare | None = None  # the current contents of the spare file
 
     def read(self) -> StoredLog:
-        """Read everything. ``resume`` must follow before anything is appended."""
+        """Read the whole log from disk. ``resume`` must be called before anything is appended."""
         self._disk.make_directory(self._directory)
         return StoredLog(self._disk, self._directory)
 
@@ -149,7 +149,7 @@ class WriteAheadLog:
         self.sync()
 
     def note_committed(self, index: int) -> bool:
-        """Let the next frame say that everything up to ``index``, which is durable, is committed.
+        """Queue the commit index for the next frame. Entries up to ``index`` must be durable.
 
         Returns whether the commit index has yet to be written to a frame.
         """
@@ -285,7 +285,7 @@ class WriteAheadLog:
             self._note_synced()
 
     def _rewrite(self, old: Sequence[WalSegment], recovered: Recovered) -> None:
-        """Replace all segments by a new one, which gets its name when it is whole.
+        """Replace all segments by one with the recovered entries, atomically renamed into place.
 
         If a crash leaves the old segments, the new one is read last, and its reset record voids
         them.

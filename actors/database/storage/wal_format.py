@@ -1,4 +1,4 @@
-"""The bytes of the write-ahead log: frames, records, and the spare.
+"""The on-disk format of the write-ahead log: frames, records, and the spare file.
 
 A *segment* is a file of *frames*. Frames are numbered without gaps, and a segment is named after
 its first. A frame is
@@ -107,7 +107,7 @@ class Header(NamedTuple):
 
     @staticmethod
     def unchecked_crc(data: bytes, offset: int) -> int:
-        """The body's checksum in a damaged header, which the damage may have spared."""
+        """Read the body's checksum from a damaged header. That field may still be intact."""
         end = offset + _HEADER.size
         return int.from_bytes(data[end - _CRC.size : end], "little")
 
@@ -135,7 +135,7 @@ class Spare(NamedTuple):
 
     @staticmethod
     def decode(data: bytes) -> Spare | None:
-        """The spare in a file's bytes; None if they are damaged."""
+        """Decode the contents of the spare file; None if they are damaged."""
         if len(data) < _SPARE.size or data != _with_crc(data[: _SPARE.size]):
             return None
         state, floor, synced, end = PAIR.iter_unpack(data[: _SPARE.size])
@@ -153,7 +153,7 @@ def pair_record(kind: RecordType, pair: tuple[int, int]) -> bytes:
 
 
 def find_header(data: bytes, start: int) -> tuple[int, Header] | None:
-    """The next sound header at or after ``start``, and its offset."""
+    """Return (offset, header) of the next valid frame header from ``start`` on, or None."""
     offset = data.find(_MAGIC, start)
     while offset != -1:
         if (header := Header.at(data, offset)) is not None:
@@ -163,7 +163,7 @@ def find_header(data: bytes, start: int) -> tuple[int, Header] | None:
 
 
 def has_blank_sector(data: bytes, start: int, end: int) -> bool:
-    """Whether the part of some sector within ``start`` to ``end`` looks as if never written."""
+    """Whether any disk sector's part of ``data[start:end]`` is all zeros, as if never written."""
     position = start
     while position < end:
         stop = min((position // _SECTOR + 1) * _SECTOR, end)

@@ -11,7 +11,7 @@ end. ``salvage`` keeps the one that goes on from the snapshot. If that is not th
 are lost that the server may have acknowledged. It then gets
 
 * a *floor*: where its log ended, or else the end of its term. It votes as if its log still reached
-  so far (``raft/election.py``);
+  that far (``raft/election.py``);
 * the next term, which deposes a leader that still counts on the lost entries.
 """
 
@@ -122,7 +122,7 @@ class StoredLog:
             return self.spare.end
         return self._last.end
 
-    # ----------------------------------------------------------------- what is left
+    # --- recovery -----------------------------------------------------------------
 
     def salvage(self, snapshot: SnapshotMark) -> Recovered:
         """Recover the usable state for a server that starts from ``snapshot``."""
@@ -148,7 +148,7 @@ class StoredLog:
         return found
 
     def _follows(self, run: _EntryRun, snapshot: SnapshotMark) -> bool:
-        """Whether no entry is missing between a snapshot and a run."""
+        """Whether the entries of ``run`` continue from ``snapshot`` without a gap."""
         if not run.entries or run.entries[0].index > snapshot.index + 1:
             return False
         first = run.entries[0]
