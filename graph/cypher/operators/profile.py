@@ -22,7 +22,7 @@ __all__ = ["Measured", "Profile", "ProfiledBudget"]
 
 @dataclass(slots=True)
 class Measured:
-    """What one operator did. ``seconds`` stays 0 where the engine has no clock."""
+    """The PROFILE figures of one operator. ``seconds`` stays 0 if the engine has no clock."""
 
     rows: int = 0
     seconds: float = 0.0
@@ -32,7 +32,7 @@ class Measured:
 
 
 class Profile:
-    """The measurements of one run, by the operators' numbers."""
+    """The measurements of one run, keyed by operator number."""
 
     __slots__ = ("_at_work", "_clock", "_since", "operators", "parts", "plan")
 
@@ -51,7 +51,7 @@ class Profile:
         return self._clock is not None
 
     def watch(self, number: int, chunks: Iterator[Chunk]) -> Iterator[Chunk]:
-        """The operator's chunks, measured."""
+        """Pass on the chunks of operator ``number``, and record its rows and time."""
         measured = self.operators.setdefault(number, Measured())
         while True:
             self._turn()
@@ -74,7 +74,7 @@ class Profile:
         self.parts.setdefault(gather, {}).setdefault(worker, []).append(seconds)
 
     def add(self, part: dict[int, Measured], first: int) -> None:
-        """Add the measurements of a part, whose operator 0 has the number ``first`` here."""
+        """Add a parallel part's measurements, offsetting its operator numbers by ``first``."""
         for number, more in part.items():
             measured = self.operators.setdefault(first + number, Measured())
             measured.rows += more.rows
@@ -89,7 +89,7 @@ class Profile:
             measured.peak_bytes = max(measured.peak_bytes, measured.held_bytes)
 
     def spilled(self, size_bytes: int) -> None:
-        """Add what was written to a temporary file to the operator that is running."""
+        """Attribute bytes that were written to a temporary file to the running operator."""
         if self._at_work:
             self._at_work[-1].spilled_bytes += size_bytes
 

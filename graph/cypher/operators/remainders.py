@@ -29,7 +29,7 @@ _TRIAL_WORK_MAX, _WORK_MAX = 1 << 14, 1 << 24
 
 
 class RemainderQuery(Enum):
-    """The plans of ``RemainderPlanner``."""
+    """Selects the method of ``RemainderPlanner`` whose plan is to be run."""
 
     MATCHING_ROWS = auto()
     FAILING_WALKS = auto()
@@ -61,7 +61,10 @@ class _WorkLimit(Profile):
 
 
 class RemainderCheck:
-    """Runs the plans of one step's remainder, which ``prepare`` makes for some input rows."""
+    """Decides whether an error at a plan step matters, by matching the rest of the pattern.
+
+    ``prepare`` compiles the plan for a ``RemainderQuery``, and returns it with its input rows.
+    """
 
     __slots__ = ("_can_check_paths", "_prepare")
 
@@ -92,7 +95,8 @@ class RemainderCheck:
         cache, paths = execution.context.cache, RemainderQuery.CHECKED_PATHS
         if cache.get(self) is chunk:
             return
-        # Few paths are listed fastest. If a chunk had too many, the later ones skip this trial.
+        # First try to enumerate the paths, which is fastest if they are few. Once a chunk has had
+        # too many, later chunks skip this attempt.
         has_few = cache.get((self, paths), self._can_check_paths)
         has_few = has_few and self._run(paths, execution, chunk, _TRIAL_WORK_MAX) is not None
         cache[self, paths] = has_few
@@ -119,7 +123,7 @@ class RemainderCheck:
     def _run(
         self, query: RemainderQuery, execution: Execution, chunk: Chunk, work_max: int
     ) -> list[IntArray] | None:
-        """The result column of a plan; None if the plan exceeds the limit of work."""
+        """Run a remainder plan and return its result column, or None if it exceeds ``work_max``."""
         budget, limit, found = execution.budget, _WorkLimit(work_max), []
         budget.before_long_step()  # generated code passes only some columns, so it falls back here
         operator, rows = self._prepare(query, execution, chunk)
@@ -144,7 +148,7 @@ class RemainderCheck:
 def matching_rows(
     remainder: RemainderCheck | None, execution: Execution, chunk: Chunk, failed: list[int]
 ) -> IntArray:
-    """Those of a chunk's ``failed`` rows that the rest of the pattern does not exclude."""
+    """Return those of the row numbers ``failed`` that may still match the rest of the pattern."""
     rows = np.array(failed, dtype=np.int64)
     if remainder is None or not failed:
         return rows

@@ -18,7 +18,7 @@ _CLOSE_RATIO = 8
 
 @dataclass(slots=True)
 class PredicateCount:
-    """The candidates that a predicate was applied to, and the actual and expected result rows."""
+    """Counts how many rows a predicate tested, how many passed, and how many were expected to."""
 
     test: Expression
     candidates: int = 0

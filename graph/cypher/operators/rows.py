@@ -52,7 +52,7 @@ __all__ = [
 
 
 class FilterOperator(Operator):
-    """Rows for which the predicate is true."""
+    """Keeps the rows for which the predicate is true."""
 
     __slots__ = ("estimate", "input", "predicate", "remainder", "timing")
 
@@ -119,7 +119,7 @@ class ExtendOperator(Operator):
 
 
 class ProjectOperator(Operator):
-    """Keeps only the projected columns, and the outer row that each row belongs to."""
+    """Replaces the columns by ``items``, but keeps the hidden columns that number outer rows."""
 
     __slots__ = ("input", "items")
 
@@ -173,7 +173,7 @@ class RecallOperator(Operator):
 
 
 class UnwindOperator(Operator):
-    """One row for each element of a list; a value that is no list counts as a list of one.
+    """UNWIND: outputs a row for each list element. A non-list value counts as a single element.
 
     If the list is a call of ``range``, ``bounds`` has its arguments, so that the list need not be
     built.
@@ -257,7 +257,7 @@ def unwound(value: Any) -> Any:
 
 
 class AsEntityOperator(Operator):
-    """A column of any values as a column of ids; raises CypherTypeError for other values."""
+    """Converts a column to node or relationship ids. Other values raise ``CypherTypeError``."""
 
     __slots__ = ("input", "kind", "variable")
 
@@ -310,7 +310,10 @@ class BuildPathOperator(Operator):
 
 
 def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector | None:
-    """The paths as lists of ids; None if they are few or very long, or a column has objects."""
+    """Build the paths in columnar form, as lists of ids.
+
+    Returns None if they are few or very long, or if an input column holds Python objects.
+    """
     if len(nodes[0]) < NESTED_ROWS_MIN or not steps or any(v.kind is not Kind.NODE for v in nodes):
         return None
     if not all(v.kind is Kind.RELATIONSHIP or isinstance(v, ListVector) for v in steps):
@@ -338,7 +341,7 @@ def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> 
 
 
 def _path_objects(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector:
-    if any(vector.null_mask().all() for vector in steps):  # as after a ``PathSummary``
+    if any(vector.null_mask().all() for vector in steps):  # for example after a ``PathSummary``
         return Vector.nulls(Kind.OBJECT, len(nodes[0]))
     ids, relationships = [vector.to_list() for vector in nodes], list(map(boxed, steps))
     ends = _ends(root, relationships)
@@ -389,7 +392,7 @@ def path_through(
 
 
 class CountStoreOperator(Operator):
-    """A count that the store keeps."""
+    """Adds a column with a count that the store maintains, such as the nodes with a label."""
 
     __slots__ = ("input", "label", "name", "types", "what")
 
@@ -410,7 +413,7 @@ class CountStoreOperator(Operator):
 
 
 def stored_count(root: GraphReads, what: str, label: str | None, types: tuple[str, ...]) -> int:
-    """The count that a ``CountStore`` node of a plan asks for."""
+    """Read a count from the store. The arguments are the fields of ``plan.CountStore``."""
     if what == "node":
         return int(root.node_count if label is None else root.label_count(label))
     if what == "property":

@@ -45,7 +45,7 @@ _INT64_MAX = 2**63 - 1
 
 
 def cross(left: Chunk, right: Chunk, rows: int) -> Iterator[Chunk]:
-    """Every row of ``left`` with every row of ``right``, left-major, ``rows`` at a time."""
+    """Yield the Cartesian product in the order of ``left``, in chunks of at most ``rows`` rows."""
     if not right.length or not left.length:
         return
     if left.length == 1 and not left.columns:
@@ -72,12 +72,12 @@ def all_ids(execution: Execution, kind: Kind, label: str | None = None) -> Itera
 
 
 def _between(ids: IntArray, first: int, end: int | None) -> IntArray:
-    """The ids from ``first`` to before ``end``; all of them if there is no end."""
+    """Keep the ids with ``first <= id < end``. If ``end`` is None, keep all ids."""
     return ids if end is None else ids[(ids >= first) & (ids < end)]
 
 
 class NodeScanOperator(Operator):
-    """All nodes, or those with a label, page by page in the order of their ids."""
+    """Scans all nodes, or those with a label, in batches and in order of id."""
 
     __slots__ = ("equal", "input", "label", "variable")
 
@@ -118,7 +118,7 @@ class NodeScanOperator(Operator):
                     yield from cross(chunk, found, rows)
 
     def _holders(self, execution: Execution) -> Iterator[IntArray] | None:
-        """Nodes with the value that ``equal`` asks for, if the store can find them by it."""
+        """Have the store find the nodes that match ``equal``. Return None if it cannot."""
         context = execution.context
         if self.equal is None or not self.equal[1].constant:
             return None
@@ -134,7 +134,7 @@ class NodeScanOperator(Operator):
 def _ids_asked(
     values: list[Any], number_of: Callable[[str], int | None], *, many: bool
 ) -> tuple[IntArray, IntArray]:
-    """(rows, ids) that an ``id(x) = value`` or ``id(x) IN list`` asks for."""
+    """Convert each row's operand of ``id(x) = value`` or ``id(x) IN list`` to (rows, ids)."""
     rows: list[int] = []
     ids: list[int] = []
     for row, value in enumerate(values):
@@ -211,7 +211,7 @@ class IdSeekOperator(Operator):
 
 
 class RelationshipScanOperator(Operator):
-    """All relationships of some types with their ends, page by page."""
+    """Scans the relationships of the given types in batches, and binds their end nodes."""
 
     __slots__ = ("direction", "input", "source", "target", "types", "variable")
 
@@ -265,7 +265,8 @@ def with_ends(
         return targets, ids, sources
     if direction is Direction.OUT:
         return sources, ids, targets
-    other = np.flatnonzero(sources != targets)  # each is found from both ends, a loop once
+    # An undirected pattern matches each relationship from both ends, but a self-loop only once.
+    other = np.flatnonzero(sources != targets)
     return (
         np.concatenate((sources, targets[other])),
         np.concatenate((ids, ids[other])),

@@ -133,7 +133,10 @@ class TopOperator(Operator):
             yield from self.input.stream(execution.in_bulk(self.bulk_keys))
 
     def _first_groups(self, execution: Execution, wanted: int) -> Iterator[Chunk]:
-        """The first ``wanted`` rows, and those that equal the last in the presorted columns."""
+        """Read a presorted input until it has given ``wanted`` rows and all ties of the last.
+
+        Rows tie if they are equal in the presorted columns.
+        """
         last = None
         for chunk in self.input.stream(execution.limited(wanted + 1)) if wanted else ():
             yield chunk
@@ -180,7 +183,7 @@ def _maybe_before(chunk: Chunk, last: Chunk, items: SortItems) -> IntArray:
 
 
 def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None:
-    """Masks of the values that sort before, and equal to, ``one``; None if that is not known."""
+    """Return the masks (less than, equal to) against the value ``one``; None if unsupported."""
     if isinstance(vector, TextVector):
         codes, places = distinct_codes(vector.codes)
         compared = _compared(vector.decoded(codes), one)
@@ -327,7 +330,7 @@ class LimitOperator(Operator):
                     return
 
     def _wanted(self, window: Window, execution: Execution) -> int:
-        """How many rows of the input may be enough; 0: all are needed."""
+        """Return the number of input rows that may satisfy SKIP and LIMIT; 0 if all are needed."""
         if self.exhaust or not (window.limits or execution.soon):
             return 0
         return max(window.limits or (execution.soon,)) + max(window.skips or (0,))

@@ -1,4 +1,4 @@
-"""The order of the rows of a chunk: one stable permutation.
+"""Computes the stable permutation that sorts the rows of a chunk.
 
 A column of one typed kind becomes NumPy keys, and so do the fields of maps and the elements of
 short lists. Any other is ranked through ``order_key``, Cypher's total order over all types.
@@ -40,7 +40,7 @@ _SORTED_BYTES, _RANKED_BYTES = 24, 220
 
 
 def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: Budget) -> IntArray:
-    """The order of the rows by ``items`` (column, descending), within each partition."""
+    """Return the row indexes sorted by ``partition``, then by ``items`` (column, descending)."""
     keys: Keys = [] if partition is None else [chunk.columns[partition].data]
     with budget.reserving(sorting_bytes([chunk.columns[name] for name, _ in items])):
         for name, descending in items:
@@ -49,13 +49,13 @@ def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: B
 
 
 def sorting_bytes(columns: list[Vector]) -> int:
-    """The memory that ``permutation`` needs for a moment to sort by some columns."""
+    """Estimate the temporary memory that ``permutation`` needs to sort by ``columns``."""
     ranked = max([len(column) for column in columns if not column.typed], default=0)
     return _SORTED_BYTES * sum(map(len, columns)) + _RANKED_BYTES * ranked
 
 
 def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
-    """NumPy keys, the most important first, that sort as the values do."""
+    """Convert a column to NumPy sort keys that give Cypher's order, the most significant first."""
     if cells := cell_operands(vector):
         keys: Keys = [vector.null_mask(), *order_keys(cells[0])]
         return [~key for key in keys] if descending else keys

@@ -14,7 +14,7 @@ __all__ = ["PreviousStageOperator", "StagesOperator"]
 
 
 class StagesOperator(Operator):
-    """Gives the rows of the last stage. The rows of each other stage are held for the next."""
+    """Runs the stages in turn, buffering each one's rows for the next, and streams the last."""
 
     __slots__ = ("parts",)
 
@@ -32,7 +32,7 @@ class StagesOperator(Operator):
 
 
 class PreviousStageOperator(Operator):
-    """Gives the rows that ``StagesOperator`` holds."""
+    """Yields the rows of the previous stage, which ``StagesOperator`` has buffered."""
 
     __slots__ = ()
 

@@ -1,9 +1,10 @@
-"""CALL { } and FOREACH: an inner plan for a chunk of outer rows, or for one at a time.
+"""The operators for CALL { } and FOREACH, which run an inner plan for the outer rows.
 
-Where the inner plan only reads, outer rows stream through it chunk by chunk. Where it depends on
-nothing outside, it runs once and its rows are held for all outer rows, as long as they are few.
-Where it writes, all input is read first, since the clauses before must not see what it does, and
-its rows are held until all of it is done, since the clauses after must see the whole of it.
+If the inner plan only reads, the outer rows stream through it chunk by chunk. If it is also
+uncorrelated, it runs once, and its result is cached for all outer rows, unless that is too large.
+
+If the inner plan writes, all input is read first, because earlier clauses must not see its writes.
+Its output is buffered until it has finished, because later clauses must see all of its writes.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ _HELD_ROWS_MAX = 65_536
 
 @dataclass(frozen=True, slots=True)
 class GuardShape:
-    """The compiled form of ``plan.Guard``, which decides if rows may run together."""
+    """A compiled ``plan.Guard``: checks whether a writing subquery may run rows as one batch."""
 
     value: Compiled
     keys: Mapping[str, Compiled | None]
@@ -85,7 +86,7 @@ class ApplyShape:
 
 
 class ApplyOperator(Operator):
-    """Input rows with the rows of an inner plan."""
+    """A dependent join: joins each input row with the inner plan's results for that row."""
 
     __slots__ = ("each", "inner", "input", "shape")
 
@@ -123,7 +124,7 @@ class ApplyOperator(Operator):
             yield from slices(concat_chunks(group), execution.chunk_rows)
 
     def _written(self, chunks: Sequence[Chunk], execution: Execution) -> Iterator[Chunk]:
-        """Run the rows in their order, together where they may, and give their output."""
+        """Run the writing subquery in row order, in batches where safe, and yield its output."""
         shape, size = self.shape, execution.chunk_rows
         for group in _groups(chunks, size):
             for chunk in slices(concat_chunks(group), size):
@@ -155,7 +156,7 @@ class ApplyOperator(Operator):
                 yield chunk.with_columns(self._nulls(chunk.length))
 
     def _hold(self, execution: Execution) -> list[Chunk] | None:
-        """The rows that every outer row gets; ``None`` if there are too many to be held."""
+        """Run an uncorrelated subquery once, and return its rows; None if too many to cache."""
         row = self.shape.row
         argument = Chunk({row: Vector.of(Kind.INT, [0])}, 1)
         alone = replace(execution, argument=argument, partition=row, carried=(row,), within=None)
@@ -177,7 +178,7 @@ class ApplyOperator(Operator):
     # ----------------------------------------------------------------- one chunk
 
     def _rows(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
-        """The chunk's rows with what the inner plan gives for each."""
+        """Run the inner plan for a chunk, and join each row with its results."""
         shape = self.shape
         execution.budget.check()
         columns = {name: chunk.columns[name] for name in (*shape.imports, *execution.carried)}
@@ -217,7 +218,7 @@ def _groups(chunks: Sequence[Chunk], size: int) -> Iterator[list[Chunk]]:
 
 
 class RowOrderOperator(Operator):
-    """The input's rows in the order of the outer rows that they belong to."""
+    """Sorts the rows of an inner plan by the outer row that they belong to."""
 
     __slots__ = ("input",)
 

@@ -1,4 +1,4 @@
-"""The nodes at which the trails of a pattern end, found without enumerating the trails.
+"""Finds the end nodes of a variable-length pattern's trails, without enumerating the trails.
 
 A shortest path is a trail. So a node whose distance lies between the pattern's bounds is a result,
 and a breadth-first search finds all of these. What remains are the nodes that are *nearer* than the
@@ -118,7 +118,8 @@ class ReachOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         size = searches_max(execution.context.root)
         chunks = self.input.stream(execution)
-        if self.steps.maximum is None:  # the rows of a chunk share the fixed cost of each level
+        # Merge chunks, so that more rows share the fixed cost of each search level.
+        if self.steps.maximum is None:
             chunks = gathered(chunks, execution)
         for chunk in (c for whole in chunks for c in slices(whole, size)):
             execution.budget.check()
@@ -172,7 +173,11 @@ class ReachOperator(Operator):
     def _by_shared_end(
         self, execution: Execution, chunk: Chunk, sources: IntArray, targets: IntArray
     ) -> IntArray | None:
-        """The least length for each pair, or -1. None unless all pairs have an end in common."""
+        """If all pairs share their source or their target, answer them with a single search.
+
+        Returns each pair's distance, with -1 for unreachable, or None if this shortcut does not
+        apply.
+        """
         steps, backwards = self.steps.bounded(execution), bool((sources != sources[0]).any())
         near, far = (targets, sources) if backwards else (sources, targets)
         if not self.walks or steps.minimum > 1 or (near != near[0]).any():
@@ -215,7 +220,7 @@ class ReachOperator(Operator):
             # Rows that have an end in common share a search, if they are in one batch.
             size *= len(rows) // min(len(distinct(ends[rows])) for ends in (sources, targets))
         for batch in _batches(stepper, len(rows), max(size, sizes.get(self, 0))):
-            sizes[self] = batch.stop - batch.start  # the next chunk goes on with this size
+            sizes[self] = batch.stop - batch.start  # the next chunk starts with this batch size
             origins = Origins.at(rows[batch], sources[rows[batch]])
             if self.into:
                 each = arange(len(origins.rows))
@@ -256,7 +261,10 @@ class ReachOperator(Operator):
 
 
 def _common_relationships(chunk: Chunk, names: tuple[str, ...]) -> list[int] | None:
-    """The relationship in each of some columns; None unless all rows have the same single one."""
+    """Return the relationship id in each column of ``names``, if it is the same in all rows.
+
+    Returns None if a column varies, has a null, or is not a column of single relationships.
+    """
     columns = [chunk.columns[name] for name in names]
     for column in columns:
         if column.kind is not Kind.RELATIONSHIP or column.null_mask().any():
@@ -267,7 +275,10 @@ def _common_relationships(chunk: Chunk, names: tuple[str, ...]) -> list[int] | N
 
 
 def _for_each_row(found: Iterator[Reached], rows: IntArray, numbers: IntArray) -> Iterator[Reached]:
-    """Repeat the results of each search for all ``rows`` that have its number."""
+    """Copy each search's results to the rows that share it.
+
+    ``numbers[i]`` is the search for ``rows[i]``.
+    """
     rows, sizes = rows[numbers.argsort(kind="stable")], np.bincount(numbers)
     firsts = sizes.cumsum() - sizes
     for searches, nodes, lengths in found:
@@ -278,7 +289,7 @@ def _for_each_row(found: Iterator[Reached], rows: IntArray, numbers: IntArray) -
 
 
 def _ends_of_few(stepper: Stepper, trails: Origins) -> list[Reached] | None:
-    """The ends of all trails, by enumeration; ``None`` if that would take longer than searches."""
+    """Find the end nodes by enumerating all trails. Return None if searches would be faster."""
     rows = len(trails.rows)
     if stepper.maximum is None or stepper.maximum > _FEW_HOPS:
         return None
@@ -320,7 +331,10 @@ class _Detours:
         )
 
     def step_aside(self, trails: Origins, owners: IntArray, goals: IntArray) -> Iterator[Reached]:
-        """Extend ``trails`` by one step and search again, for goals that were reached too soon."""
+        """Look for longer trails to goals whose shortest route is below the minimum length.
+
+        This extends ``trails`` by one hop, and searches again from there.
+        """
         order = np.lexsort((self._nodes[goals], owners))
         owners, goals = owners[order], goals[order]
         needed = distinct(owners)
@@ -402,7 +416,10 @@ class _Detours:
 
 
 def _batches(stepper: Stepper, count: int, size: int) -> Iterator[slice]:
-    """Cut ``count`` searches into batches that grow from ``size`` while they reach few pairs."""
+    """Split ``count`` searches into batches, starting with ``size`` searches.
+
+    Later batches are sized so that each visits up to about ``_PAIRS_MAX`` (search, node) pairs.
+    """
     start, size = 0, max(size, 1)
     while start < count:
         visited, size = stepper.visited, min(size, searches_max(stepper.root))

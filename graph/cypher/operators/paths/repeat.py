@@ -4,7 +4,8 @@ The inner plan gets a few thousand partial trails at once, as rows with the last
 returns their next repetitions. So a repetition can use ordinary vectorized operators for everything
 that it contains: several relationships, predicates and subqueries.
 
-A trail uses no relationship twice, within a repetition (the inner plan sees to it) or across them.
+A trail uses no relationship twice. The inner plan enforces that within a repetition, and this
+operator across repetitions.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class RepeatPlan:
 
 
 class RepeatOperator(TrailsOperator):
-    """All trails of the allowed numbers of repetitions."""
+    """Enumerates the trails of a quantified path, extending them by one repetition at a time."""
 
     __slots__ = ("plan",)
 
@@ -138,7 +139,7 @@ class RepeatOperator(TrailsOperator):
 
 
 class StepNodesOperator(Operator):
-    """Lists of the nodes at which the steps of a path begin, and at which they end."""
+    """Adds two lists for a path: the start node of each hop, and the end node of each hop."""
 
     __slots__ = ("begins", "ends", "input", "path")
 

@@ -1,4 +1,4 @@
-"""The shortest of the paths that a plan finds between two nodes.
+"""Implements selectors such as ``SHORTEST k`` for any pattern, whose paths an inner plan lists.
 
 This is iterative deepening. The plan runs with a limit on the repetitions of each quantified part.
 The limit grows until each row has enough paths, or until it cuts no trail off. Any path that was
@@ -40,9 +40,9 @@ _ALONE_FACTOR, _LENGTHS_MAX = 4, 6
 
 
 def path_count(count: Compiled, chunk: Chunk, row: int, execution: Execution) -> int:
-    """The number of paths or groups that a row asks for.
+    """Evaluate the ``k`` of ``SHORTEST k`` or ``SHORTEST k GROUPS`` for one row.
 
-    :raises CypherArgumentError: it is no positive integer.
+    Raises ``CypherArgumentError`` if the value is not a positive integer.
     """
     value = count.evaluate(chunk.slice(row, row + 1), execution.context).to_list()[0]
     if type(value) is not int or value < 1:
@@ -53,7 +53,7 @@ def path_count(count: Compiled, chunk: Chunk, row: int, execution: Execution) ->
 
 
 class SelectPathsOperator(Operator):
-    """For each row the shortest paths of its inner plan, or the shortest groups of them."""
+    """Joins each input row with the k shortest paths, or groups of paths, of the inner plan."""
 
     __slots__ = (
         "automaton",
@@ -84,7 +84,7 @@ class SelectPathsOperator(Operator):
         repeats: bool,
         quick: Operator | None = None,
     ) -> None:
-        """``repeats`` says whether a path may have a relationship twice."""
+        """See ``plan.SelectPaths``. ``repeats`` says that a path may use a relationship twice."""
         self.repeats = repeats
         self.input = input
         self.inner = inner
@@ -110,7 +110,7 @@ class SelectPathsOperator(Operator):
                     yield from self._joined(execution, chunk, done, found, arange(found.length))
                     waiting = without(waiting, done)
             asked = np.zeros(chunk.length, dtype=np.bool_)
-            shortest: dict[int, int] = {}  # by row, the length of the automaton's shortest walk
+            shortest: dict[int, int] = {}  # maps a row to the length of its shortest accepted walk
             while len(waiting):
                 cut: list[IntArray | None] = []
                 some = chunk.take(waiting, len(waiting))
@@ -189,7 +189,7 @@ class SelectPathsOperator(Operator):
     def _joined(
         self, execution: Execution, chunk: Chunk, rows: IntArray, found: Chunk, chosen: IntArray
     ) -> Iterator[Chunk]:
-        """Rows of the input, each with a path that was chosen for it."""
+        """Join input row ``rows[i]`` with the path in row ``chosen[i]`` of ``found``."""
         added = {name: found.columns[name].take(chosen) for name in self.names}
         whole = pick(chunk, rows, added)
         for start in range(0, whole.length, execution.chunk_rows):
@@ -213,7 +213,7 @@ class SelectPathsOperator(Operator):
         charged = 0
         for part in plan.stream(inner):
             execution.budget.check()
-            missing = part.columns[self.path].null_mask()  # an end is null
+            missing = part.columns[self.path].null_mask()  # the path is null if an end node is null
             if missing.any():
                 part = part.take(np.flatnonzero(~missing), int((~missing).sum()))
             parts.append(part)

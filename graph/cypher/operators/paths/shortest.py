@@ -2,7 +2,7 @@
 
 For each row one or both ends are bound. With both, the search goes from one to the other; with one,
 it goes to every node that can be reached, and gives rows for each. ``graph/traversal`` has the
-searches; this module chooses among them and makes columns of what they find. Where it can, it
+searches; this module chooses among them and converts their results to columns. Where it can, it
 searches for all rows of a chunk at once.
 """
 
@@ -98,7 +98,10 @@ class ShortestPathOperator(Operator):
                     yield pick(chunk, rows[page], some)
 
     def _columns(self, parts: list[_Piece]) -> Chunk:
-        """The columns for some paths, with their rows. Objects are made only when they are read."""
+        """Convert paths to output columns, plus hidden ones for their input rows and lengths.
+
+        The lists of nodes and relationships are built lazily, only if they are read.
+        """
         rows, found = np.concatenate([part[0] for part in parts]), [part[1] for part in parts]
         lengths = np.concatenate([paths.lengths for paths in found])
         columns = {_ROW: Vector(Kind.INT, rows), _LENGTH: Vector(Kind.INT, lengths)}
@@ -138,7 +141,9 @@ class ShortestPathOperator(Operator):
                     search = search_for(row, self.steps)
                 wanted = path_count(self.count, chunk, row, execution) if self.count else None
                 found = search.paths(sources[row], targets[row], wanted)
-                try:  # until it has given a path, the search can start again
+                # Fetch the first path now. Until a path is output, a failed search can be
+                # restarted.
+                try:
                     found = chain([*islice(found, 1)], found)
                 except GraphError as error:
                     search = search_for(row, self.steps.recovered(execution, chunk, error))
@@ -181,7 +186,8 @@ class ShortestPathOperator(Operator):
             execution.budget.charge(held_bytes)
             try:
                 yield from _merged(iter(paths), rest)
-            # Also if a LIMIT closes this generator; ``release`` is avoided as it can raise.
+            # This also runs if a LIMIT closes the generator. It avoids ``release``, which can
+            # raise.
             finally:
                 execution.budget.used_bytes -= held_bytes
 
@@ -244,7 +250,10 @@ class _RowSearch:
         row: int,
         changes: list[int],
     ) -> None:
-        """``changes`` counts how often the source, and the target, differ from row to row."""
+        """Prepare the searches over the hops that are allowed for input row ``row``.
+
+        ``changes`` counts how often the source and the target change between consecutive rows.
+        """
         self._unit_weight = _unit_weight(steps, execution)
         if steps.weight is None or self._unit_weight is not None:
             steps = steps if steps.weight is None else replace(steps, weight=None, heaviest=None)
@@ -297,7 +306,10 @@ class _RowSearch:
             yield FoundPaths.of_walks(Walks(np.array([path.nodes]), np.array([path.relationships])))
 
     def _in_tree(self, tree: SearchTree, origin: int, target: int) -> Iterator[FoundPaths]:
-        """The path in a complete tree of either end. Its steps are listed only if they are read."""
+        """Look up the path in a complete search tree that is rooted at either of its ends.
+
+        The path's hops are materialized only if they are read.
+        """
         root = tree.nodes.item(0)
         place = tree.place(target if root == origin else origin)
         if len(place) and tree.depths[place].item() >= self._steps.minimum:
@@ -305,7 +317,10 @@ class _RowSearch:
             yield paths if root == origin else paths.turned()
 
     def _everywhere(self, origin: int, cycle: FoundPaths | None = None) -> Iterator[FoundPaths]:
-        """The shortest paths from the origin to all other nodes, and ``cycle``, by length."""
+        """Yield the shortest paths from ``origin`` to all other nodes, shortest first.
+
+        ``cycle`` is a path back to the origin, which is yielded along with them.
+        """
         steps, network, start = self._steps, self._network, np.array([origin])
         trees = growing_trees(network, start, steps.maximum, with_paths=True, lazy=self._is_lazy)
         for tree, first in trees:
@@ -362,7 +377,7 @@ class _RowSearch:
 
 
 def _unit_weight(steps: Steps, execution: Execution) -> float | None:
-    """The weight of every step if it is one positive number: the fewest steps are then lightest."""
+    """Return the weight if it is a positive constant, so that an unweighted search suffices."""
     if steps.weight is None or steps.greedy or not steps.weight.expression.constant:
         return None
     value = steps.weight.expression.value(execution.context)

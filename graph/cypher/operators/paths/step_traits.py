@@ -10,16 +10,17 @@ from rayft.graph.cypher.syntax.variables import descendants, free_variables, has
 __all__ = ["step_traits"]
 
 _SUBQUERIES = (s.ExistsSubquery, s.CountSubquery, s.CollectSubquery)
-# These depend on nothing but their arguments, and lead from an entity to no other entity.
+# Functions that depend only on their arguments, and never reach another node or relationship.
 _PURE_FUNCTIONS = frozenset(
     ["abs", "ceil", "coalesce", "exp", "floor", "log", "round", "sqrt", "tofloat", "tointeger"]
 )
 
 
 def step_traits(expression: s.Expression) -> tuple[bool, str | None]:
-    """Whether an expression is cheap, and a text that identifies it if it can be cached.
+    """Return (is cheap, cache key) for a per-hop predicate or weight.
 
-    It can be cached if its value follows from parameters and the step's relationship and nodes.
+    The key is None unless the value depends only on parameters, and on the hop's relationship and
+    nodes.
     """
     parts = descendants(expression)
     if has_pattern(expression) or any(isinstance(part, _SUBQUERIES) for part in parts):

@@ -31,7 +31,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = ["FLIPPED", "StepRecovery", "StepValue", "Steps", "checked_weights", "step_columns"]
 
 FLIPPED = {"out": "in", "in": "out", "both": "both"}
-# Longer strings and lists are not kept as keys of the cache.
+# Results are not cached if a parameter is a string or list that is longer than this.
 _KEY_LENGTH_MAX = 64
 
 
@@ -46,7 +46,7 @@ class StepValue:
     text: str | None = None
 
     def cache_key(self, execution: Execution) -> str | None:
-        """Identifies the expression with its parameters, if its results may be cached."""
+        """Return a key for the expression and its parameter values; None if it is not cacheable."""
         given = execution.context.parameters
         values = [given.get(name) for name in sorted(self.expression.parameters)]
         if self.text is None or not all(map(_is_small, values)):
@@ -73,7 +73,7 @@ class StepRecovery:
 
 @dataclass(frozen=True, slots=True)
 class Steps:
-    """Which relationships may be walked, and how many."""
+    """The rules for the hops of a path: their types, direction, number, predicates and weight."""
 
     types: tuple[str, ...] | None
     direction: Direction
@@ -127,7 +127,7 @@ class Steps:
         return StoredNetwork(root, execution.budget, ways, rules, backwards=reverse)
 
     def stepper(self, execution: Execution, chunk: Chunk, reverse: bool = False) -> Stepper:
-        """The steps for all rows of a chunk."""
+        """Build the ``Stepper`` that expands the searches of all rows of a chunk together."""
 
         def test(
             rows: IntArray, left: IntArray, ids: IntArray, right: IntArray
@@ -138,7 +138,7 @@ class Steps:
         return Stepper(network_of, None if self.alike else test, self.minimum, self.maximum)
 
     def recovered(self, execution: Execution, chunk: Chunk, error: GraphError) -> Steps:
-        """Exclude the steps without a weight, after one of them has caused ``error``.
+        """After an invalid weight has raised ``error``, return a copy that skips such steps.
 
         Raises ``error`` if a match for the rows of ``chunk`` could depend on such a step.
         """
@@ -161,7 +161,7 @@ class Steps:
 
     @property
     def alike(self) -> bool:
-        """Whether every row has the same steps, with the same weights."""
+        """Whether the allowed hops and their weights are the same for every input row."""
         reads_row = any(value and value.columns for value in (self.test, self.weight))
         return not self.distinct_from and not reads_row
 
@@ -202,7 +202,7 @@ class Steps:
 
 
 def _is_small(value: object) -> bool:
-    """Whether a value is a short scalar or a short list of them, which ``repr`` identifies."""
+    """Whether a value is a short scalar or list of scalars, whose ``repr`` can be a cache key."""
     items = value if type(value) is list and len(value) <= _KEY_LENGTH_MAX else [value]
     return all(
         len(item) <= _KEY_LENGTH_MAX if type(item) is str else type(item) in (bool, int, float)
@@ -219,7 +219,7 @@ def step_columns(relationships: IntArray, ends: tuple[IntArray, IntArray]) -> di
 
 
 def checked_weights(vector: Vector) -> FloatArray:
-    """Weights as floats. Raises ``GraphError`` if one is no number, or is negative."""
+    """Convert weights to floats. Raises ``GraphError`` for a negative or non-numeric weight."""
     if vector.kind in (Kind.INT, Kind.FLOAT) and (vector.valid is None or vector.valid.all()):
         weights: FloatArray = vector.data.astype(np.float64)
     else:
@@ -232,7 +232,7 @@ def checked_weights(vector: Vector) -> FloatArray:
                 "without one."
             )
         weights = np.array(values, dtype=np.float64)
-    good = weights >= 0  # not so for NaN
+    good = weights >= 0  # false for NaN, too
     if not good.all():
         value = weights[~good][0]
         raise CypherArgumentError(

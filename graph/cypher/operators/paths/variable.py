@@ -40,7 +40,7 @@ _UNPRUNED_TRAILS_MAX, _TRAILS_PER_NODE_MAX = 1 << 20, 8
 
 
 class VariableExpandOperator(TrailsOperator):
-    """All trails of the allowed lengths."""
+    """Enumerates all trails of a variable-length relationship, such as ``-[*1..5]->``."""
 
     __slots__ = ("goal", "steps")
 
@@ -150,7 +150,7 @@ class VariableExpandOperator(TrailsOperator):
         positions: IntArray,
         relationships: IntArray,
     ) -> Vector:
-        """The paths so far, each with the step that is to be tested."""
+        """Build the column ``WALKED``: each path so far, including the hop that is being tested."""
         nodes, _ = entity_ids(chunk.columns[self.source], Kind.NODE)
         trail = np.concatenate((block.trail.matrix(positions), relationships[:, None]), axis=1)
         walked = [nodes[block.rows[positions]]]

@@ -1,4 +1,4 @@
-"""The paths that searches find, in the form that queries read."""
+"""Converts the paths that searches find into columns of paths, nodes and relationships."""
 
 from __future__ import annotations
 
@@ -25,9 +25,10 @@ _CHUNK_STEPS_MAX, _STEP_BYTES = 1 << 21, 256
 
 
 class FoundPaths(NamedTuple):
-    """Paths whose ids are listed only if a query reads them.
+    """A batch of paths whose node and relationship ids are materialized only on demand.
 
-    ``nodes`` and ``relationships`` take the numbers of some paths, and give their ids row by row.
+    ``nodes`` and ``relationships`` are functions from the indexes of paths to their ids, path by
+    path.
     """
 
     firsts: IntArray
@@ -72,7 +73,7 @@ class FoundPaths(NamedTuple):
 
 
 def id_lists(kind: Kind, found: Sequence[FoundPaths]) -> LazyLists:
-    """A list of the nodes, or of the relationships, for each of some paths."""
+    """Build a lazy column with each path's list of nodes or relationships, as ``kind`` says."""
     counts = [len(paths.lengths) for paths in found]
     makers = [paths.nodes if kind is Kind.NODE else paths.relationships for paths in found]
     places = np.concatenate([*map(np.arange, counts)])
@@ -90,7 +91,7 @@ def path_pages(execution: Execution, lengths: IntArray) -> Iterator[slice]:
 
 
 def path_vector(nodes: Matrix, relationships: Matrix) -> Vector:
-    """A path for each row."""
+    """Build a column of paths from two matrices of ids, which have one row per path."""
     if len(nodes) < NESTED_ROWS_MIN:
         ids = map(tuple, nodes.tolist()), map(tuple, relationships.tolist())
         return Vector.objects(list(map(PathRef, *ids)))

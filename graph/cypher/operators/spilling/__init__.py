@@ -1,1 +1,1 @@
-"""Rows that do not fit in memory: one external sort, and the grouping and joins built on it."""
+"""Spilling to disk: an external sort, and the grouping and joins that are built on it."""

@@ -30,7 +30,10 @@ _GROUP = "group"
 
 
 class Accumulator:
-    """One aggregate function during one run. ``has_keys``: there may be several groups."""
+    """The state of one aggregate function, for all groups of one run of an aggregation.
+
+    ``has_keys`` says that there are grouping keys, and so possibly several groups.
+    """
 
     __slots__ = ("_aggregate", "_distinct", "_execution", "_state", "_waiting")
 
@@ -48,7 +51,7 @@ class Accumulator:
         self._state: AggregateState = aggregate.create_in(execution)
 
     def update(self, groups: IntArray, count: int, arguments: Sequence[Vector]) -> None:
-        """Take in the arguments of some rows. There are ``count`` groups so far."""
+        """Add rows to their ``groups``. ``count`` is the number of groups so far."""
         if self._distinct is None and self._waiting is None:
             self._update(groups, count, arguments)
             return
@@ -76,7 +79,7 @@ class Accumulator:
             )
 
     def finish(self, name: str, count: int) -> Iterator[Chunk]:
-        """The results of all groups in their order, as a column of one or more chunks."""
+        """Yield the result of each group, in group order, as chunks with the column ``name``."""
         budget, waiting = self._execution.budget, self._waiting
         if self._distinct is not None:
             for chunk in lent(self._distinct.finish(), budget):

@@ -55,7 +55,7 @@ _NUMBERS = frozenset((type(None), bool, int, float))
 
 
 def is_stored_text(vector: Vector) -> bool:
-    """Whether a vector has codes of strings that the graph holds."""
+    """Whether a vector of strings is encoded with one of the graph's own string dictionaries."""
     return isinstance(vector, TextVector) and not isinstance(vector.dictionary, TextList)
 
 
@@ -88,7 +88,7 @@ class ColumnCodec:
         return self._numbers[key]
 
     def _share(self, value: Any, size_bytes: int) -> bool:
-        """Pin a value that rows share, if there is room for it."""
+        """Keep a value that many rows share in memory, if it fits. Return whether it does."""
         if fits := _PINNED_PARTS * (self.pinned_bytes + size_bytes) <= self._budget.left_bytes:
             self._pin(id(value), value, size_bytes)
         return fits
@@ -215,7 +215,7 @@ class ColumnCodec:
         values = vector.data.tolist()
         is_own = not self.pinned_bytes or self._numbers.keys().isdisjoint(map(id, values))
         if vector.kind is Kind.STRING and is_own:
-            with suppress(UnicodeError):  # half of a surrogate pair
+            with suppress(UnicodeError):  # a lone surrogate cannot be encoded as UTF-8
                 return ["strings", msgpack.encode(values)]
         distinct, places = distinct_objects(vector.data)
         packed = [self._packed_value(v, Work(self._budget.check)) for v in distinct.tolist()]
@@ -284,7 +284,7 @@ class ColumnCodec:
 
 
 def _is_unicode(text: str) -> bool:
-    """Whether MessagePack takes a string: it has no half of a surrogate pair."""
+    """Whether MessagePack can encode a string, which must not contain surrogate code points."""
     return text.isascii() or text.encode(errors="ignore").decode() == text
 
 

@@ -51,7 +51,7 @@ class KeyTable:
         self._charged_bytes = self._values_bytes = 0
 
     def admits(self, new_keys: Sequence[Vector], *, may_stop: bool = False) -> bool:
-        """Charge for the groups that were just made; False if the table must be given up."""
+        """Charge the memory of the newly added groups. Return False if the table must spill."""
         budget, grouper = self._budget, self.grouper
         if budget.may_spill:
             loose = [key for key in new_keys if not key.typed and not is_stored_text(key)]
@@ -86,7 +86,7 @@ class DeferredRows:
 
     @property
     def count(self) -> int:
-        """The number of known groups and of further rows."""
+        """The number of buffered rows, including one placeholder for each known group."""
         return self._sorter.count
 
     def add_known(self, keys: Chunk, model: Chunk) -> None:
@@ -176,7 +176,10 @@ class DistinctRows:
         self._deferred: DeferredRows | None = None
 
     def add(self, chunk: Chunk) -> Chunk | None:
-        """The rows of a chunk that are known to be the first with their keys."""
+        """Add a chunk, and return the first row for each new key.
+
+        Returns None if there is no new key, or if the rows are deferred because of spilling.
+        """
         if self._deferred is not None:
             self._deferred.add(chunk)
             return None
@@ -195,7 +198,7 @@ class DistinctRows:
 
     @property
     def is_due(self) -> bool:
-        """Whether enough rows are deferred that they may satisfy the reader's limit."""
+        """Whether enough rows are deferred that processing them may satisfy a LIMIT."""
         return self._deferred is not None and 0 < self._due_rows <= self._deferred.count
 
     def catch_up(self, sizes: Iterator[int]) -> Iterator[Chunk]:

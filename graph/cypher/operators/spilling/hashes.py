@@ -1,4 +1,4 @@
-"""Hashes of keys, by which a sort brings equal keys together.
+"""Hashes grouping and join keys, so that sorting by hash brings equal keys together.
 
 Equivalent values (``semantics.group_key``) have one hash, whatever form their column has. No
 result depends on a hash, so it need not be the same in another process.

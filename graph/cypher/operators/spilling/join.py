@@ -30,7 +30,10 @@ _KEY = "\0key "
 
 
 def by_hash(chunks: Iterable[Chunk], keys: Sequence[Compiled], execution: Execution) -> Sorter:
-    """One side of a join, with its keys, their hash and the number of each row as columns."""
+    """Load one side of a join into a sorter that orders it by the hash of its keys.
+
+    The keys, their hash and the original row number are added as hidden columns.
+    """
     budget = execution.budget
     sorter = Sorter(budget, BY_HASH)
     for chunk in chunks:
@@ -44,7 +47,7 @@ def by_hash(chunks: Iterable[Chunk], keys: Sequence[Compiled], execution: Execut
 
 
 def joined(left: Sorter, right: Sorter, key_count: int, execution: Execution) -> Iterator[Chunk]:
-    """The pairs of rows with equal keys, as a join in memory orders them. Closes ``left``."""
+    """Join two hash-sorted sides, giving the row order of an in-memory join. Closes ``left``."""
     budget = execution.budget
     found, asking = Sorter(budget, BY_ROW), _Ascending(left.drain())
     again = Sorter(budget)  # left rows to probe again, as the next right chunk may share their hash
@@ -73,7 +76,7 @@ def _without_keys(chunk: Chunk, key_count: int) -> tuple[Chunk, list[Vector]]:
 
 
 class _Ascending:
-    """Rows in the order of their hashes, which are taken range by range."""
+    """A cursor over rows that are sorted by hash, which reads them up to a given hash."""
 
     def __init__(self, chunks: Iterator[Chunk]) -> None:
         self._rest, self._next = chunks, next(chunks, None)

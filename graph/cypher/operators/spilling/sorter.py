@@ -2,7 +2,7 @@
 
 Rows stay in memory until the budget says that they take too much (``Budget.should_spill``). They
 are then sorted, and written to a temporary file as a *run* of small blocks. Reading merges the
-runs: each step sorts those rows of the blocks at hand that no unread row can precede.
+runs: each step sorts and outputs the buffered rows that are sure to come before all unread rows.
 
 Without sort keys, the rows come back as they were added.
 """
@@ -68,7 +68,10 @@ class Sorter:
         return self._file is not None
 
     def add(self, chunk: Chunk) -> None:
-        """Hold a chunk. Raises ``GraphError`` if neither memory nor the disk has room."""
+        """Add a chunk, and spill if needed.
+
+        Raises ``GraphError`` if neither memory nor the disk has room.
+        """
         budget = self._budget
         budget.check()
         if not chunk.length:
@@ -101,7 +104,7 @@ class Sorter:
         return size
 
     def spill(self) -> None:
-        """Write the held rows as a run."""
+        """Sort the rows that are in memory, and write them to the temporary file as one run."""
         if not self.held:
             return
         self._file = self._file or self._budget.files.create()
@@ -147,7 +150,10 @@ class Sorter:
                 yield everything.take(order[page], len(order[page]))
 
     def rows(self, sizes: Iterator[int] | None = None) -> Iterator[Chunk]:
-        """All rows in order, in chunks of at most the next ``sizes``. They can be read again."""
+        """Yield all rows in sorted order. This may be called more than once.
+
+        ``sizes`` gives the maximum length of each successive chunk.
+        """
         sizes = sizes or repeat(_INNER_ROWS)
         if not self.has_spilled:
             yield from self._sorted(sizes) if self.held else ()
@@ -225,7 +231,7 @@ class Sorter:
         return stops.min(axis=1).tolist(), bounding
 
     def free(self) -> None:
-        """Drop the held chunks one by one, because freeing values holds the interpreter's lock."""
+        """Free the buffered chunks one at a time, so that no single call holds the GIL for long."""
         while self.held:
             self.held.pop()
 

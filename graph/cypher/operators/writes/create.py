@@ -1,4 +1,4 @@
-"""CREATE: one write set for all rows, a column at a time."""
+"""The CREATE operator, which builds one columnar write set for all input rows."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ class Blueprint:
 
     @property
     def kinds(self) -> dict[str, Kind]:
-        """The kind of each created entity, by its variable."""
+        """Maps the variable of each created entity to its kind, node or relationship."""
         nodes = {new.variable: Kind.NODE for new in self.nodes}
         return nodes | {new.variable: Kind.RELATIONSHIP for new in self.relationships}
 

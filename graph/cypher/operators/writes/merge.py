@@ -1,12 +1,12 @@
 """MERGE: find the pattern, or create it.
 
-A later row finds what an earlier row created. The general way is therefore row by row. Three forms,
+A later row finds what an earlier row created. So in general, MERGE runs row by row. Three forms,
 which are nearly all of those used in imports, run for all rows at once: one node with a map of
 properties (``MergeNodeOperator``), one relationship between bound nodes
 (``MergeRelationshipOperator``), and one relationship with one such node
 (``MergeNeighbourOperator``). They look up the keys of all rows, create what is missing once for
-each key, and let the other rows of that key find it. The planner takes these ways only where
-ON CREATE and ON MATCH cannot change what later rows would find.
+each key, and let the other rows of that key find it. The planner uses these batched forms only
+where ON CREATE and ON MATCH cannot change what later rows would find.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ _ROW_BYTES = 850
 _ALL_TYPES_DEGREE_MAX = 512
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
-# The row of each match, and the ids that it has for each new variable of the pattern.
+# Existing matches: the input row of each, and a column of ids for each new pattern variable.
 _Found = tuple[IntArray, dict[str, IntArray]]
 PathParts = tuple[str, tuple[str, ...], tuple[str, ...]]
 
@@ -84,7 +84,7 @@ class MergeActions:
 
 
 def _refuse_unequal(columns: dict[str, Vector], what: str) -> None:
-    """Refuse null and NaN: nothing equals them, so MERGE would create one more each time."""
+    """Raise for a null or NaN property. It equals nothing, so MERGE could never find a match."""
     for key, vector in columns.items():
         value = "null" if _has_null(vector) else "NaN" if _has_nan(vector) else ""
         if value:
@@ -114,7 +114,7 @@ def _value_keys(vector: Vector) -> list[Any]:
 
 
 def row_keys(columns: dict[str, Vector], rows: int) -> list[Any]:
-    """One key for each row, of all properties together; ``None`` where nothing can be equal."""
+    """Combine each row's values into a hashable tuple, or None if one can equal nothing (NaN)."""
     if not columns:
         return [()] * rows
     lists = [_value_keys(vector) for vector in columns.values()]
@@ -156,7 +156,7 @@ def finish(
     joined: Chunk,
     created: list[bool],
 ) -> Iterator[Chunk]:
-    """Run ON CREATE and ON MATCH on their rows and give the rows on."""
+    """Apply ON CREATE to the rows marked ``created`` and ON MATCH to the rest; yield all rows."""
     mask = np.array(created, dtype=np.bool_)
     for items, rows in (
         (actions.on_create, np.flatnonzero(mask)),
@@ -168,13 +168,13 @@ def finish(
 
 
 def gathered(input: Operator, execution: Execution) -> Chunk | None:
-    """All rows in one chunk; ``None`` if there are none."""
+    """Read the whole input into one chunk. Return None if it has no rows."""
     chunks = consume(input, execution)
     return concat_chunks(chunks) if chunks else None
 
 
 class BatchMergeOperator(Operator):
-    """MERGE for all rows at once. ``general`` is the same MERGE row by row."""
+    """Base of the operators that merge all rows at once. ``general`` is the row-by-row fallback."""
 
     __slots__ = ("actions", "blueprint", "general", "input")
 
@@ -195,7 +195,7 @@ class BatchMergeOperator(Operator):
             yield from finish(execution, self.actions, *joined)
 
     def joined(self, execution: Execution, chunk: Chunk) -> tuple[Chunk, list[bool]] | None:
-        """Each row with what it has found or created, and which rows have created it.
+        """Find or create the pattern for all rows. Return the joined rows, and "created" flags.
 
         Returns None, without any change, if the rows must run one by one. Many rows are joined in
         batches, since each creates several Python objects, and freeing those blocks other threads.
@@ -216,7 +216,7 @@ class BatchMergeOperator(Operator):
         return concat_chunks(parts), created
 
     def _pattern_values(self, execution: Execution, chunk: Chunk) -> dict[str, Vector]:
-        """The pattern's properties for each row. Raises if one of them can equal nothing."""
+        """Evaluate the pattern's properties to one column per key. Raises for null or NaN."""
         raise NotImplementedError
 
     def _rows_at_once(self, execution: Execution, columns: dict[str, Vector]) -> int:
@@ -226,7 +226,7 @@ class BatchMergeOperator(Operator):
     def _joined_part(
         self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]
     ) -> tuple[Chunk, list[bool]]:
-        """Join some rows, whose values for the pattern's properties are ``columns``."""
+        """Like ``joined``, for one batch of rows whose property values are in ``columns``."""
         raise NotImplementedError
 
 
@@ -241,7 +241,10 @@ class MergeNodeOperator(BatchMergeOperator):
         return columns
 
     def _rows_at_once(self, execution: Execution, columns: dict[str, Vector]) -> int:
-        """Without an index, each batch scans the whole label, so all rows form one batch."""
+        """Return the batch size.
+
+        Without an index it is unlimited, since each batch would scan the whole label.
+        """
         indexed = index_for(execution.context.root, self.blueprint.nodes[0].labels, columns)
         return execution.chunk_rows if indexed else sys.maxsize
 
@@ -309,7 +312,7 @@ class MergeNodeOperator(BatchMergeOperator):
 def index_for(
     root: GraphReads, labels: tuple[str, ...], columns: Collection[str]
 ) -> tuple[str, tuple[str, ...]] | None:
-    """(label, keys) of an index that the pattern's properties cover, the longest one."""
+    """Return (label, keys) of the widest node index whose keys are all in ``columns``, or None."""
     best: tuple[str, tuple[str, ...]] | None = None
     for info in [info for label in labels for info in root.indexes_on(NODE, label)]:
         if not info.properties or info.has_paths:
@@ -389,20 +392,24 @@ def _named_between(
 
 
 def _with_keys(keys: list[Any], *more: list[Any]) -> list[Any]:
-    """Extend the rows' keys by more columns. A row without a key keeps none."""
+    """Extend each row's key by its values in ``more``. A key that is None stays None."""
     return [None if row[0] is None else row for row in zip(keys, *more, strict=True)]
 
 
 class MergeNeighbourOperator(BatchMergeOperator):
-    """MERGE of one relationship and one node at its end, for all rows at once.
+    """Batched MERGE of a relationship and its unbound end node: ``MERGE (a)-[:R]->(b {id: x})``.
 
-    The node is new whenever the relationship is, so only a row with the same key can find them.
+    The node and the relationship are always created together. So a later row can match them only if
+    it has the same bound node and the same property values.
     """
 
     __slots__ = ()
 
     def _pattern_values(self, execution: Execution, chunk: Chunk) -> dict[str, Vector]:
-        """The node's properties by their keys, and the relationship's by hidden names."""
+        """Evaluate the properties of the node and of the relationship, to one column per key.
+
+        The relationship's keys get a hidden prefix, since the node may have the same keys.
+        """
         of_node, of_relationship = (
             source.columns(chunk, execution) for source in self.general.sources()
         )
@@ -510,7 +517,7 @@ class MergeOperator(Operator):
         return [made]
 
     def sources(self) -> Iterator[PropertySource]:
-        """The properties of the new nodes, and then those of the relationships."""
+        """Yield the property expressions of the pattern's new nodes, then of its relationships."""
         for node in self.blueprint.nodes:
             yield node.properties
         for relationship in self.blueprint.relationships:

@@ -1,4 +1,4 @@
-"""MERGE of a node whose labels are values: ``MERGE (n:$(row.label) ...)``.
+"""MERGE of a node with dynamic labels: ``MERGE (n:$(row.label) ...)``.
 
 Rows with the same labels are merged as one batch. That equals merging row by row if no row can
 match a node that a row with other labels has created. This holds if all label sets have the same
@@ -49,7 +49,7 @@ class MergeNamedOperator(Operator):
         if not _apart(groups) or not actions.keep(execution, chunk, keys):
             yield from self.general.rows(execution, [chunk])
             return
-        # The rows leave in the order in which they came: a SET that follows may count on it.
+        # Number the rows, to restore the input order afterwards. A later SET may depend on it.
         chunk = chunk.with_columns({_PLACE: Vector(Kind.INT, arange(chunk.length))})
         merged: list[Chunk] = []
         created: list[bool] = []
@@ -81,6 +81,6 @@ class MergeNamedOperator(Operator):
 
 
 def _apart(groups: Collection[tuple[str, ...]]) -> bool:
-    """Whether no set of names contains another."""
+    """Whether all label sets differ and have the same size, so that none contains another."""
     sizes = {len(names) for names in groups}
     return len(sizes) == 1 and len({frozenset(names) for names in groups}) == len(groups)

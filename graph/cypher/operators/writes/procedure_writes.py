@@ -31,7 +31,7 @@ _Key = tuple[Any, ...]
 
 
 class ProcedureWrites:
-    """The graph as one CALL of a writing procedure sees and changes it."""
+    """The interface through which one CALL of a writing procedure reads and changes the graph."""
 
     __slots__ = ("_context", "_execution", "_pending", "_phase", "_rows", "_writer")
 
@@ -46,7 +46,7 @@ class ProcedureWrites:
 
     @property
     def root(self) -> Any:
-        """The root, after all pending writes have been applied to it."""
+        """The transaction's graph. Reading this property first applies all pending writes."""
         self.flush()
         return self._context.root
 

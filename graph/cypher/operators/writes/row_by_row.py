@@ -30,7 +30,7 @@ _FAILURES_MAX = 2
 
 @dataclass(frozen=True, slots=True)
 class RowByRow:
-    """A MERGE, or a subquery that writes, with the functions that were generated for it."""
+    """Runs a MERGE or a writing subquery row by row, and caches the code generated for that."""
 
     plan: p.Merge | p.Apply
     procedures: Procedures
@@ -43,7 +43,10 @@ class RowByRow:
         chunk: Chunk,
         one_row: Callable[[Execution, Chunk], Iterable[Chunk]],
     ) -> Iterator[Chunk]:
-        """The output for the rows of a chunk. ``one_row`` gives it for one row, by operators."""
+        """Run the write for a chunk's rows in order, and yield the output.
+
+        ``one_row`` runs a single row on the operators, where generated code is not used.
+        """
         generated = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
         start, size, failures = 0, _ROWS_MIN, 0
         while start < chunk.length:

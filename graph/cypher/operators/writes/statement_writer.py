@@ -1,8 +1,8 @@
-"""What write operators share: applying write sets, values of property maps, update items.
+"""Helpers for write operators, which apply write sets and evaluate property maps.
 
-A ``StatementWriter`` belongs to one statement. Each step of a write clause is a write set that is
-applied to the transaction's root at once, so that later clauses see it, and appended to the
-statement's own, which is what gets replicated.
+A ``StatementWriter`` belongs to one statement. Each step of a write clause produces a write set.
+That is applied to the transaction's graph at once, so that later clauses see it. It is also
+appended to the statement's combined write set, which is replicated.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ __all__ = [
 
 
 class StatementWriter:
-    """The writes of one statement."""
+    """Applies the write sets of one statement, and collects them for replication."""
 
     __slots__ = (
         "_budget",
@@ -75,7 +75,7 @@ class StatementWriter:
         self.run_piece: Callable[..., Chunk | None] | None = None
 
     def new_step(self) -> WriteSet:
-        """Make an empty write set that takes the values which this database may store."""
+        """Create an empty write set, which accepts nested properties if the database does."""
         return WriteSet(allows_nested=self._budget.nested_properties)
 
     def apply(self, step: WriteSet, counters: Counters | None = None) -> None:
@@ -188,7 +188,7 @@ def maps_of(vector: Vector, root: GraphReads) -> list[Mapping[str, Any]]:
 
 
 def map_of(value: Any, root: GraphReads) -> Mapping[str, Any] | None:
-    """A map, or the properties of a node or relationship, as a map."""
+    """Return a node's or relationship's properties. A map or null is returned unchanged."""
     if value is None or isinstance(value, dict):
         return value
     if type(value) is NodeRef:
@@ -203,7 +203,7 @@ def map_of(value: Any, root: GraphReads) -> Mapping[str, Any] | None:
 
 
 def columns_by_key(maps: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, IntArray, Vector]]:
-    """Each key of the maps, with the rows that have it and their values."""
+    """Transpose maps to columns: yield (key, indexes of the maps with it, their values)."""
     keys = dict.fromkeys(chain.from_iterable(maps))
     if sum(map(len, maps)) == len(keys) * len(maps):  # each map has all keys
         for key in keys:

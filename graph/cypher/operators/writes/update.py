@@ -1,4 +1,4 @@
-"""SET and REMOVE, as if row after row ran through all items.
+"""SET and REMOVE. The result is as if all items were applied to one row before the next.
 
 Independent rows run together, one item at a time. Rows conflict if one writes an entity that
 another reads or writes. Conflicting rows run in *waves*. If all items write and read only one
@@ -65,7 +65,7 @@ class UpdateStep:
     labels: tuple[str, ...]
     reads: frozenset[str]
     names: tuple[Compiled, ...] = ()  # expressions for dynamic labels or a dynamic property key
-    # Whether it must see what the items before it have written.
+    # Whether the writes of the earlier items must be applied before this item is evaluated.
     looks: bool = True
     is_joined: bool = False  # whether it takes effect simultaneously with the previous item
 
@@ -145,7 +145,10 @@ def _one_by_one(length: int) -> Iterator[IntArray]:
 
 
 def entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
-    """Those of ``names`` that hold entities; ``None`` if entities may be inside other values."""
+    """Return the columns among ``names`` that hold nodes or relationships.
+
+    Returns None if a column may have entities inside other values, such as lists or maps.
+    """
     entities: set[str] = set()
     for name in names:
         vector = chunk.columns[name]
@@ -164,7 +167,7 @@ def _holds_entities(vector: Vector) -> bool:
 
 
 def _conflict(written: list[Vector], read: list[Vector]) -> bool:
-    """Whether an entity written in one row is touched in another."""
+    """Whether an entity that one row writes may be read or written by another row."""
     entities: list[IntArray] = []
     rows_of: list[IntArray] = []
     for vector in (*written, *read):
@@ -185,7 +188,7 @@ def _conflict(written: list[Vector], read: list[Vector]) -> bool:
 
 
 def _by_occurrence(vector: Vector) -> Iterator[IntArray]:
-    """Rows whose entity occurs for the first time, then those for the second time, ..."""
+    """Split row indexes into waves: each entity's first occurrence, then its second, and so on."""
     order = np.argsort(vector.data, kind="stable")
     ids = vector.data[order]
     starts = np.flatnonzero(np.concatenate(((True,), ids[1:] != ids[:-1])))
@@ -236,7 +239,7 @@ def _add(
     execution: Execution,
     pending: WriteSet,
 ) -> None:
-    """Add what one item writes to ``ids`` (one for each row of the chunk) to ``pending``."""
+    """Add one item's writes to ``pending``. ``ids`` has the entity to update for each row."""
     counters = writer_of(execution).counters
     if counters.nodes_deleted or counters.relationships_deleted:
         # Property writes to entities that this statement has deleted are ignored, as in Neo4j.
@@ -322,7 +325,7 @@ def _remove_others(
     maps: list[Mapping[str, Any]],
     execution: Execution,
 ) -> None:
-    """For ``SET n = map``: remove the keys that an entity has and its map has not."""
+    """For ``SET n = map``, remove each entity's properties that are missing from its map."""
     for key, rows in execution.context.root.keys_held(ids, of_nodes=kind is Kind.NODE):
         removed = [row for row in rows.tolist() if key not in maps[row]]
         if removed:
@@ -330,7 +333,7 @@ def _remove_others(
 
 
 def _last_of_each(ids: IntArray) -> BoolArray:
-    """True at the last place of every id."""
+    """Return a mask that is true at the last occurrence of each id."""
     last = np.zeros(len(ids), dtype=np.bool_)
     _, first_from_end = np.unique(ids[::-1], return_index=True)
     last[len(ids) - 1 - first_from_end] = True
