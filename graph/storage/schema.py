@@ -113,7 +113,7 @@ Options = tuple[tuple[str, str | int | bool], ...]
 
 @dataclass(frozen=True, slots=True)
 class IndexSpec:
-    """An index to create. ``label`` is a relationship type if ``entity`` says so."""
+    """An index to create. For a relationship index, ``label`` is the relationship type."""
 
     label: str
     properties: tuple[str, ...] = ()
@@ -222,7 +222,7 @@ class ConstraintInfo:
 
     @property
     def is_on_values(self) -> bool:
-        """Whether the values of its properties can break the constraint."""
+        """Whether the constraint is on property values: uniqueness, existence, key or type."""
         return self.kind in (UNIQUE, EXISTS, KEY, TYPE)
 
     @property
@@ -262,9 +262,10 @@ _FEW_RULES = 6
 
 
 class Guarded(NamedTuple):
-    """Names that constraints are on; a write that mentions none of them cannot break any.
+    """The labels, types and keys that have constraints on property values.
 
-    Each mapping gives the number of constraints on a name.
+    A write that mentions none of them cannot violate such a constraint. Each mapping gives the
+    number of constraints on a name.
     """
 
     labels: MutableMapping[str, int]
@@ -322,7 +323,7 @@ class Schema:
         self.constraints: MutableMapping[str, ConstraintInfo] = {}
         self.by_label: MutableMapping[str, tuple[Index, ...]] = {}
         self.by_type: MutableMapping[str, tuple[Index, ...]] = {}
-        # Indexes by entity and key. Each tuple is truncated to ``_FEW_RULES + 1`` items.
+        # Maps (entity kind, property key) to its indexes, truncated to ``_FEW_RULES + 1`` items.
         self._by_key: MutableMapping[tuple[str, str], tuple[Index, ...]] = {}
         # Indexes and constraints, keyed by (entity kind, label or type). Each constraint is paired
         # with its sequence number of creation.
@@ -472,7 +473,7 @@ class Schema:
         return found
 
     def declared_names(self, entity: str) -> set[str]:
-        """The labels, or the relationship types, that constraints name."""
+        """Return the labels, or the relationship types, that appear in any constraint."""
         names = {name for kind, name in self._rules if kind == entity and name}
         return names.union(self.enforcing) if entity == NODE else names
 
@@ -517,7 +518,7 @@ class Schema:
         return None if index is None else self._by_form[_form(index.info)]
 
     def indexes_on(self, entity: str, names: Iterable[str]) -> list[Index]:
-        """The indexes with entries of entities that have one of these labels or types."""
+        """Return the indexes that hold entries for any of the labels or types ``names``."""
         by_name = self.by_label if entity == NODE else self.by_type
         found = dict.fromkeys([index for name in names for index in by_name.get(name, ())])
         return [*found, *by_name.get(ANY_TYPE, ())]
@@ -534,9 +535,10 @@ class Schema:
     def concerned(
         self, key: str, entity: str, names_of: Callable[[str, T], Iterable[str]], ids: T
     ) -> Sequence[Index]:
-        """Return a superset of the indexes whose entries for ``ids`` depend on a property.
+        """Return a superset of the indexes to update when the property ``key`` of ``ids`` changes.
 
-        If many indexes have the key, ``names_of(entity, ids)`` is asked for the labels or types.
+        If many indexes have the key, ``names_of(entity, ids)`` is called to narrow them down by the
+        entities' labels or types.
         """
         found = self._by_key.get((entity, key), ())
         if (entity, EVERY) in self._by_key and key != EVERY:

@@ -212,7 +212,10 @@ def _batches(array: Chunked, packing: Packing) -> Iterator[dict[int, Arrays]]:
 def _sparse_batches(
     sparse: SparseCells, packing: Packing
 ) -> Iterator[tuple[int, list[int], TagArray, IntArray]]:
-    """Yield (name, chunk numbers, tags of all ids in the chunks, non-null cells)."""
+    """Yield sparse cells in the layout of dense ones, per chunk and key or label.
+
+    Each item is (key or label id, chunk numbers, tags of all ids in the chunk, non-null cells).
+    """
     for number, arrays in sparse_chunks_by_id(sparse, packing):
         offsets = arrays.offsets
         for name, rows in by_name(np.arange(arrays.size), arrays.names.astype(np.int64)):
@@ -255,7 +258,7 @@ def _property_batches(
 def _column_section(
     key: int, chunks: list[int], tags: TagArray, cells: IntArray, heap: Heap
 ) -> Iterator[bytes]:
-    """Yield the parts of a section. ``cells`` are those whose tags are not null."""
+    """Encode the snapshot section of a property column in pieces. ``cells`` excludes nulls."""
     yield struct.pack(f"<II{len(chunks)}Q", key, len(chunks), *chunks) + tags.tobytes()
     tags = tags[tags != NULL]
     for tag, kind in ((STRING, Kind.STRING), (OBJECT, Kind.OBJECT)):
@@ -289,7 +292,7 @@ def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
 
 
 def describe(root: Root) -> bytes:
-    """A root's next ids, names and schema, as the META section of an image has them."""
+    """Encode a root's next ids, names and schema, as in the META section of a snapshot image."""
     return _meta(root, _DESCRIPTION_VERSION)
 
 

@@ -58,7 +58,7 @@ class IdAllocator:
         return first
 
     def skip_to(self, next_node: int, next_relationship: int) -> None:
-        """Hand out no ids below these any more."""
+        """Advance the counters, so that no lower ids than these are allocated from now on."""
         with self._lock:
             self._next_node = max(self._next_node, next_node)
             self._next_relationship = max(self._next_relationship, next_relationship)
@@ -69,7 +69,8 @@ class Root(SingleReads):
 
     __slots__ = ()
 
-    # A root hides nothing. A user's view of one has the user's restrictions (``graph/restricted``).
+    # Always None for a root. A restricted view (``graph/restricted``) has the user's restrictions
+    # here.
     restrictions = None
 
     @staticmethod
@@ -78,7 +79,7 @@ class Root(SingleReads):
         return Root()
 
     def apply(self, write_set: WriteSet, *, partial: bool = False) -> Counters:
-        """Apply a write set to this root. One that is refused has changed nothing.
+        """Apply a write set to this root. If it is rejected, the root is unchanged.
 
         ``partial`` says that the write set is a step of an unfinished transaction. Existence and
         type constraints may then still be violated, and a deleted node may still have

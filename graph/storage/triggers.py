@@ -53,7 +53,7 @@ class TriggerDefinition(Struct, frozen=True, array_like=True):
     entity: str = ""  # "node" or "relationship"; empty for both
     event: str = ""  # "create", "update" or "delete"; empty for all
     after_commit: bool = False
-    as_invoker: bool = False  # it runs with the rights of the transaction's user, not the owner's
+    as_invoker: bool = False  # run with the rights of the transaction's user, not the owner's
     owner: str = ""  # the identity of the user who has created it; empty for the cluster itself
     apoc_phase: str = ""  # set if installed through APOC; the trigger then gets APOC's parameters
     parameters: tuple[bytes, ...] = ()  # extra parameters: encoded names and values, alternating
@@ -71,7 +71,10 @@ class Firing(Struct, frozen=True, array_like=True):
 
 
 class Backlog(Struct, frozen=True, array_like=True):
-    """An immutable queue of firings. Its versions share all pages but the first or the last."""
+    """An immutable queue of pending trigger firings.
+
+    It is split into pages, so that an update copies only the first or the last page.
+    """
 
     pages: tuple[tuple[Firing, ...], ...] = ()  # none of them is empty
     count: int = 0

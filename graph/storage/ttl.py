@@ -1,4 +1,4 @@
-"""Time to live in a graph: its schedule, and the indexes that find what has expired.
+"""Time to live (TTL): the deletion schedule, and the indexes that find expired entities.
 
 A node with the label ``TTL``, or a relationship of any type, expires at the time in its property
 ``ttl``. Two range indexes of the kind ``ttl`` order them by it. The schedule is stored in the
@@ -50,7 +50,7 @@ class Schedule:
 
     period_seconds: int
     first_run: int  # in seconds since 1970
-    at: str = ""  # the time of day that was asked for, if one was
+    at: str = ""  # the time of day that the user specified, or empty
     is_stopped: bool = False
 
     def next_run(self, now: float) -> int:
@@ -80,7 +80,7 @@ def is_running(schema: Schema) -> bool:
 
 
 def write_schedule(schedule: Schedule | None) -> WriteSet:
-    """The write set that gives a graph a schedule, and the indexes if it lacks them.
+    """Build the write set that sets the TTL schedule, and creates the TTL indexes if missing.
 
     If ``schedule`` is None, the write set drops the schedule and the indexes.
     """

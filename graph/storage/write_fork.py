@@ -41,7 +41,7 @@ class WriteFork:
         self._names = _names(root)
 
     def catch_up(self, write_sets: Iterable[WriteSet]) -> None:
-        """Apply the write sets that the head has taken since the fork, or since the last call."""
+        """Apply the write sets committed to the newest root since the fork, or the last call."""
         try:
             for write_set in write_sets:
                 if not self._commutes_with(write_set):

@@ -257,9 +257,11 @@ class WriteSet:
     projections: tuple[CatalogChange, ...] = ()
     # Changes of triggers and their backlogs, which are independent of the steps, too.
     triggers: tuple[TriggerChange, ...] = ()
-    # True if the leader has applied it to the same graph, so constraints need no second check.
+    # Set if the leader has already applied this write set to an identical graph. Constraints then
+    # need no second check.
     is_checked: bool = field(default=False, compare=False)
-    # Whether the builder methods take nested values, and indexes on parts of them. Not in the log.
+    # Whether the builder methods accept nested values, and indexes on paths into them. This flag is
+    # not written to the log.
     allows_nested: bool = field(default=False, compare=False)
 
     @property
@@ -279,7 +281,7 @@ class WriteSet:
 
     @property
     def rows(self) -> int:
-        """How many entities the steps change, each counted once for every step."""
+        """The total number of rows in all steps. An entity counts again in each of its steps."""
         if self.entity_changes is not None:
             return len(self.steps)
         return sum([len(getattr(step, "ids", (0,))) for step in self.steps])
@@ -525,7 +527,7 @@ class WriteSet:
 
 
 def names_in(steps: list[Step]) -> tuple[list[str], list[str], list[str]]:
-    """The labels, types and keys that steps need in the catalog, in their order, with repeats."""
+    """List the labels, types and keys that ``steps`` write, in order and with duplicates."""
     labels: list[str] = []
     types: list[str] = []
     keys: list[str] = []

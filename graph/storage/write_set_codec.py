@@ -215,7 +215,7 @@ def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
 
 
 def has_matrices(data: bytes | bytearray) -> bool:
-    """Whether an encoded write set has version 2."""
+    """Whether an encoded write set has float32 matrix columns, which require version 2."""
     return data.startswith(_MAGIC) and data[len(_MAGIC)] == MATRIX_VERSION
 
 
@@ -311,7 +311,7 @@ def _tag(op: Operation) -> int:
 
 
 def _needs_newer_tags(spec: IndexSpec | ConstraintSpec) -> bool:
-    """Whether an index or constraint needs the newer tags, which the first servers lack."""
+    """Whether encoding an index or constraint needs a tag that the earliest releases lack."""
     known = (UNIQUE,) if isinstance(spec, ConstraintSpec) else (LABEL, RANGE)
     return spec.entity != NODE or spec.kind not in known
 
@@ -349,11 +349,14 @@ def _write_ids(out: bytearray, ids: IntArray) -> None:
 
 
 class _MatrixWriter:
-    """Writes the matrices of one write set. Their numbers are copied only once, by ``joined``."""
+    """Encodes the float32 matrix columns of one write set.
+
+    The matrix data is inserted at the end, by ``joined``, so that it is copied only once.
+    """
 
     def __init__(self) -> None:
         self.size_bytes = 0
-        self._numbers: list[tuple[int, memoryview]] = []  # each with its position in the output
+        self._numbers: list[tuple[int, memoryview]] = []  # (offset in the output, matrix data)
 
     def write_column(self, out: bytearray, vector: Vector) -> None:
         """Append a column, as a matrix if possible. A matrix sets the header's version to 2."""
@@ -367,7 +370,7 @@ class _MatrixWriter:
         self.size_bytes += matrix.nbytes
 
     def joined(self, out: bytearray) -> bytes:
-        """Return ``out`` with the numbers inserted, followed by the checksum."""
+        """Return the final bytes: ``out`` with the matrix data inserted, and then the checksum."""
         view, start, pieces = memoryview(out), 0, list[memoryview]()
         for position, numbers in self._numbers:
             pieces += view[start:position], numbers
@@ -380,7 +383,7 @@ class _MatrixWriter:
 
 
 def write_vector(out: bytearray, vector: Vector) -> None:
-    """Append a property column; the number of rows is known from elsewhere."""
+    """Encode a property column and append it to ``out``. The row count is not included."""
     kind = vector.kind
     if kind is Kind.STRING:
         _write_strings(out, vector.data.tolist())

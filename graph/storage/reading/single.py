@@ -1,8 +1,9 @@
 """Reads of single nodes and relationships, in plain Python values.
 
-This is all that generated code (``cypher/codegen``) knows of the storage. A statement first asks
-for *accessors*: functions for one property key, one label, or one way to expand. Names are thus
-looked up once for a run and not once for a row. An accessor is valid until its root is changed.
+Generated code (``cypher/codegen``) reads the storage only through these methods. A statement first
+requests *accessors*: functions bound to one property key, one label, or one direction and set of
+types. Names are thus resolved once per execution instead of once per row. An accessor is valid
+until its root is changed.
 
 ``Overlay`` offers the same methods for a root with uncommitted changes beside it.
 """
@@ -71,7 +72,7 @@ class _Connector:
         return [relationship for relationship, end in pairs if end == far], len(neighbours)
 
     def _shorter(self, source: int, target: int) -> Incident:
-        """Read the list of the source, unless it is long and that of the target is shorter."""
+        """Load the source's adjacency list, or the target's if that avoids a long list."""
         topology, direction, types = self._topology, self._direction, self._types
         count, back = topology.entry_count(direction, types, source), OPPOSITE[direction]
         if count > _FEW_RELATIONSHIPS and topology.entry_count(back, types, target) < count:
@@ -87,7 +88,7 @@ class _Connector:
 
 
 class SingleReads(IndexReads):
-    """The reads of a root that take and give single values."""
+    """The base class of ``Root`` that has its single-entity reads."""
 
     __slots__ = ()
 
@@ -126,7 +127,7 @@ class SingleReads(IndexReads):
     def seeker(
         self, entity: str, label: str, keys: tuple[str, ...]
     ) -> Callable[[tuple[Any, ...]], list[int]]:
-        """A function from values of ``keys`` to the ids that an index has for them, ascending."""
+        """Return a function that looks up values of ``keys`` in an index, giving sorted ids."""
         return partial(self.index_lookup_one, self.range_index(entity, label, keys))
 
     def range_index(self, entity: str, label: str, keys: tuple[str, ...]) -> IndexInfo:

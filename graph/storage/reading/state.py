@@ -1,8 +1,8 @@
 """The data structures of a root (its *pieces*), and how two roots come to share them.
 
-``RootState`` is the data of a root: no query and no change is decided here. Its pieces may be
-shared with other roots, and carry the epoch of the root that may write to them. A fork gives both
-roots new epochs: from then on neither owns any piece, and each copies what it writes to.
+``RootState`` only holds data; queries and writes are implemented elsewhere. Each structure may be
+shared with other roots, and carries the epoch of the root that may modify it. A fork gives both
+roots new epochs. Neither then owns any structure, so each copies a structure before writing to it.
 """
 
 from __future__ import annotations
@@ -71,12 +71,12 @@ class RootState:
         self.relationship_columns = Properties(self.epoch)
         self.topology = Topology(self.epoch)
         self.schema = Schema()
-        self.ranges: MutableMapping[str, SortedEntries] = {}  # entries of range indexes, by name
-        # The entries of search indexes, by name. A write replaces the dictionary.
+        self.ranges: MutableMapping[str, SortedEntries] = {}  # range index name -> its entries
+        # Maps each search index's name to its entries. A write replaces the whole dictionary.
         self.searches: Mapping[str, SearchEntries] = {}
         self.next_node_id = 0
         self.next_relationship_id = 0
-        # The UUID in element ids. Whoever owns the root sets it, before others see the root.
+        # The database UUID that appears in element ids. It must be set before the root is shared.
         self.database = ""
         # The change log. The caller that applies a committed write set appends it here.
         self.changes = _NO_CHANGES
@@ -120,13 +120,13 @@ class RootState:
         parent.epoch = Epoch()
 
     def go_back_to(self, fork: RootState) -> None:
-        """Roll back to an earlier fork, but keep the fields that the root's owner sets."""
+        """Roll back to an earlier fork, except for UUID, change log, projections and triggers."""
         kept = self.database, self.changes, self.projections, self.triggers
         self._become_fork_of(fork)
         self.database, self.changes, self.projections, self.triggers = kept
 
     def search_bytes(self) -> int:
-        """The size of the text, point and full-text indexes, whether they are mapped or not."""
+        """The total size of the search indexes, both in memory and in mapped files."""
         return sum([entries.size_bytes for entries in self.searches.values()])
 
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:

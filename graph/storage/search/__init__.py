@@ -1,1 +1,1 @@
-"""Searches in vector and full-text indexes, which a reading root scores."""
+"""Scored searches in vector and full-text indexes."""

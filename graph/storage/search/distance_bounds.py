@@ -1,7 +1,8 @@
-"""Lower bounds of the distances from a query to the vectors in some rows of an index's segments.
+"""Lower bounds on the distances from a query vector to the vectors in an index's segments.
 
-A *distance* is the square of the Euclidean one. Coded segments give a coarse bound and a fine one
-(``index/bit_codes.py``). For plain segments, both bounds are the distance, rounded down.
+A *distance* is the squared Euclidean distance. Quantized (coded) segments give a coarse bound and a
+fine one (``index/bit_codes.py``). For plain segments, both bounds are the exact distance, rounded
+down.
 """
 
 from __future__ import annotations
@@ -75,7 +76,8 @@ class QueriedParts:
     def _plain_bounds(self, vectors: Floats) -> Floats:
         if not self._is_cosine:
             return squared_distances(vectors, self.query) * (1 - _ROUNDING)
-        # A matrix product would wake the threads of BLAS, which then spin for longer than it takes.
+        # Avoid a matrix product: it would wake the BLAS threads, which then busy-wait for longer
+        # than the product takes.
         cosines: Floats = np.einsum("ij,j->i", vectors, self.query)
         return (2 - 2 * _ROUNDING - 2 * cosines).astype(np.float32, copy=False)
 
@@ -85,7 +87,10 @@ class QueriedParts:
         return _distances_by_angle(radii.copy(), self._radii[number], cosines)
 
     def fine(self, gathered: dict[int, Codes], margin: float) -> tuple[IntArray, Floats]:
-        """Return the checksums and fine distance bounds of records, given by segment number."""
+        """Return the checksums and the fine distance bounds of quantized vectors.
+
+        ``gathered`` maps a segment's number to the selected records of that segment.
+        """
         owners = np.repeat([*gathered], [records.shape[1] for records in gathered.values()])
         codes, radii, alignments, checksums = record_fields(
             np.concatenate([*gathered.values()], axis=1)
@@ -160,7 +165,7 @@ def _distances_by_angle(
 
 
 def squared_distances(vectors: Floats, query: Floats) -> Floats:
-    """The exact distance from each row of a matrix to a query."""
+    """The squared Euclidean distance from each row of ``vectors`` to ``query``."""
     differences = vectors - query
     distances: Floats = np.einsum("ij,ij->i", differences, differences)
     return distances

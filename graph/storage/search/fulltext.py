@@ -110,7 +110,10 @@ def find_texts(
 
 
 def _plain(text: str, analyzer: str) -> q.LuceneQuery:
-    """The query for any word of a text. Raises ``CypherArgumentError`` for a very long one."""
+    """Build a query that matches any word of ``text``.
+
+    Raises ``CypherArgumentError`` if the text has too many words.
+    """
     if len(find_analyzer(analyzer)(text)) > _WORDS_MAX:
         raise CypherArgumentError(
             f"The text to search for has more than {_WORDS_MAX:,} words. Pass a part of it."
@@ -272,7 +275,7 @@ class _FulltextSearch:
         return [_ScoredTerm(of, term, boost * of.rarity(n), n) for of, term, n in counts if n]
 
     def _fields(self, query: q.LuceneQuery) -> list[str]:
-        """The index's properties that a part of a query is about."""
+        """Return the indexed properties that a query clause searches."""
         if self._index.info.whole:
             return [EVERY]
         fields = [*self._reader.fields] if query.field is None else [query.field]
@@ -329,7 +332,10 @@ class _FulltextSearch:
     def _alike(
         self, field: str, low: str, high: str, accepts: Callable[[str], object]
     ) -> Documents:
-        """The documents that have an accepted term within bounds, each with the score 1."""
+        """Match a pattern or range: score 1 for each document with a term passing ``accepts``.
+
+        ``low`` and ``high`` limit the terms that are tested, as in ``Field.holders``.
+        """
         numbers = self._reader.fields[field].holders(low, high, accepts, self._check)
         return Documents(numbers, np.ones(len(numbers)))
 
@@ -414,7 +420,10 @@ def _compiled(expression: str) -> JavaPattern:
 
 
 def _phrase_frequency(words: list[str], terms: list[str], slop: int) -> float:
-    """The frequency of a phrase in a text. A match off by n counts as 1 / (1 + n)."""
+    """Count the matches of the phrase ``terms`` in ``words``.
+
+    A match that is off by n positions, up to ``slop``, counts as 1 / (1 + n).
+    """
     size = len(terms)
     if not slop:
         first = terms[0]

@@ -39,7 +39,7 @@ _LATE_SHARE_MAX: Final = 0.2
 
 
 class InvertedListProbe:
-    """The progress of one search through the lists of some parts that share their centroids."""
+    """Tracks which inverted lists a search has read, in segments that share their centroids."""
 
     def __init__(self, queried: QueriedParts, numbers: list[int], effort: float) -> None:
         self._numbers = numbers
@@ -62,7 +62,7 @@ class InvertedListProbe:
         return [*map(SegmentRows, self._numbers, [rows[start:stop] for start, stop in cuts])]
 
     def advance(self, bounds: Floats, *, had_candidates: bool) -> bool:
-        """End a round, whose rows had these coarse bounds. Returns whether another must follow."""
+        """Finish a round, given its coarse distance ``bounds``. Return whether to run another."""
         if self._stop >= len(self._ranked):
             return False
         self._lowest, is_telling = np.concatenate([self._lowest, bounds[~np.isnan(bounds)]]), False
@@ -83,7 +83,7 @@ class InvertedListProbe:
 def plan_probes(
     queried: QueriedParts, effort: float
 ) -> tuple[list[InvertedListProbe], list[SegmentRows]]:
-    """Divide parts into those whose lists are probed, and those that are scanned whole."""
+    """Split the segments into those searched through inverted lists and those scanned in full."""
     by_centroids = defaultdict[SegmentPage | None, list[int]](list)
     for number, segment in enumerate(queried.segments):
         by_centroids[segment.centroid_page].append(number)

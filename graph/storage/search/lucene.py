@@ -1,4 +1,4 @@
-"""Lucene's classic query syntax, as a tree.
+"""Parses Lucene's classic query syntax into a tree.
 
 ::
 

@@ -56,7 +56,8 @@ _LATE_CANDIDATES_PER_HIT: Final = 0.1
 # A search that probes inverted lists looks for at least this many hits. Fewer hits would say too
 # little about whether the remaining lists can be skipped.
 _PROBED_HITS_MIN: Final = 10
-# A search of more vectors does not begin in generated code, which would give up half-way.
+# A search of more vectors than this calls ``before_long_step`` first. Generated code then gives up
+# at once instead of half-way through.
 _SHORT_SEARCH_ROWS_MAX = 262_144
 
 
@@ -97,7 +98,7 @@ def nearest_among(
 
 
 class _TopHitsSearch:
-    """One search. It keeps the best hits so far, in order; among equal ones the lowest ids win."""
+    """One k-nearest-neighbour search. It keeps the best hits sorted; ties go to the lowest id."""
 
     def __init__(
         self,
@@ -203,7 +204,7 @@ class _TopHitsSearch:
         return all_fine
 
     def _score_within_reach(self, ids: IntArray, checksums: IntArray, bounds: Floats) -> None:
-        """Score entities in the order of their bounds, for as long as they can become hits."""
+        """Score candidates exactly, lowest distance bound first, until none can become a hit."""
         order = np.argsort(bounds)
         bounds = bounds[order]
         start, size = 0, self._count + _SPARE_ROWS

@@ -1,8 +1,8 @@
-"""The nodes, the relationship table, the labels and the properties of a root as blocks.
+"""Stores a root's nodes, relationship table, labels and properties as blocks.
 
-The top directory lists the arrays that exist (``chunks.py``), and then the sparse cells of each
-table. A sparse chunk is a block with its rows as they lie in memory, and a patch with its size and
-its edits. A rare name thus adds no block and no entry, but only its counter in a page of counters.
+The top directory lists the dense arrays (``chunks.py``), and then the sparse cells of each table. A
+sparse chunk is stored as a block with its rows in their in-memory layout, plus a patch with its
+size and its edits. A rare key or label thus needs no block and no directory entry, only a counter.
 """
 
 from __future__ import annotations
@@ -67,7 +67,10 @@ def _uses_heap(cells: TaggedCells) -> bool:
 
 
 def write_cells(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None]:
-    """Write the cells of a root that nobody changes, and list them in ``top``."""
+    """Write a root's cells to ``sink``, and list them in the directory ``top``.
+
+    The root must not change meanwhile.
+    """
     yield from write_chunks(root.alive, sink, top)
     yield from write_chunks(root.table, sink, top)
     for table in _tables(root):
@@ -146,7 +149,7 @@ def open_entities(root: RootState, top: DirectoryReader, *, of_nodes: bool) -> N
 def open_array(
     root: RootState, table: CellTable[Any], name: int, count: int, top: DirectoryReader
 ) -> None:
-    """Open the array of one name. Only a bitmap needs its ``count``."""
+    """Open the dense array of the key or label ``name``. ``count`` is used only for a label."""
     dense = table.array_to_load(name)
     if isinstance(dense, Bitmap):
         dense.count = count
@@ -205,7 +208,7 @@ class _SparseForm(NamedTuple):
 
 
 def adopt_cells(root: RootState, source: BlockSource) -> None:
-    """Let a root read from ``source`` the cells that have not changed since they were written."""
+    """Switch the cells that are unchanged since they were stored to their blocks in ``source``."""
     for dense in arrays_of(root):
         adopt_chunks(dense, source)
     for owner in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):

@@ -1,9 +1,9 @@
-"""Bitmaps, columns and the relationship table as blocks.
+"""Stores bitmaps, columns and the relationship table as blocks.
 
-A chunk is stored as a *base* and a *patch*. The base is a block with the chunk's arrays, one after
-the other, as they lie in memory. The patch has the few cells that differ from it, and stands in the
-directory (``parts.py``). So scattered small writes add no block, and forks that differ a little
-share their bases. A chunk with hardly any cells has zeros for its base, which are not stored.
+A chunk is stored as a *base* and a *patch*. The base is a block with the chunk's arrays,
+concatenated in their in-memory layout. The patch has the few cells that differ from the base, and
+is stored in the directory (``parts.py``). So scattered small writes add no block, and similar forks
+share their bases. A nearly empty chunk has an all-zero base, which is not stored.
 """
 
 from __future__ import annotations
@@ -51,7 +51,10 @@ _LONE_CELLS_MAX = CHUNK_IDS // 2
 
 
 def write_chunks(piece: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]:
-    """Write the chunks of an array that nobody changes, and list their directories in ``top``."""
+    """Write an array's chunks to ``sink``, and list their directories in ``top``.
+
+    The array must not change meanwhile.
+    """
     return write_parts(piece.chunks, partial(_write_chunk, piece, sink), sink, top)
 
 
@@ -68,7 +71,7 @@ def _keep(base: Block, sink: Sink) -> bool:
 
 
 def _base_and_patch(chunk: CellChunk, piece: Chunked, sink: Sink) -> tuple[Block, bytes]:
-    """Find or write a base for a chunk, and return it with the patch."""
+    """Reuse or write a base block for a chunk. Return it with a patch of the differing cells."""
     edits, under = chunk.layers()
     arrays, origin = chunk.arrays, chunk.origin
     for base in (origin and origin.base, ZEROS):
@@ -118,7 +121,7 @@ class _ChunkForm(NamedTuple):
 def open_chunks(
     piece: Chunked, top: DirectoryReader, packing: Packing, kind: Hashable, heap: Hashable = None
 ) -> None:
-    """Give an empty array the chunks that ``top`` lists next.
+    """Lazily open the next chunks in the directory ``top`` into the empty array ``piece``.
 
     ``kind`` and ``heap`` identify the meaning of the cells. Roots share a chunk and its cached data
     only if it has the same meaning, number and contents in them.
@@ -156,7 +159,10 @@ def adopt_chunks(piece: Chunked, source: BlockSource) -> None:
 
 
 def purge_chunks(piece: Chunked, store: Store) -> Steps[None]:
-    """Rewrite each base block of an opened array that holds an old value beneath its patch."""
+    """Erase overwritten values: rewrite each base block in which a patch hides an old value.
+
+    ``piece`` must have been opened from blocks.
+    """
     for number, chunk in piece.chunks.copy().items():
         assert chunk.stored is not None
         base, patch, layout, _ = chunk.stored

@@ -1,4 +1,4 @@
-"""Adjacency as blocks.
+"""Stores adjacency lists as blocks.
 
 Each run of a group is a block::
 
@@ -154,7 +154,10 @@ def nodes_of(data: bytes, dead: int) -> int:
 
 
 def write_groups(adjacency: Adjacency, sink: Sink, top: DirectoryWriter) -> Steps[None]:
-    """Write an adjacency that nobody changes, and list its directories in ``top``."""
+    """Write the adjacency lists to ``sink``, and list their directories in ``top``.
+
+    ``adjacency`` must not change meanwhile.
+    """
     return write_parts(adjacency.groups, partial(_write_group, sink), sink, top)
 
 
@@ -210,7 +213,7 @@ class _GroupForm:
 
 
 def open_groups(adjacency: Adjacency, top: DirectoryReader) -> None:
-    """Give an empty adjacency the groups that ``top`` lists next."""
+    """Lazily open the next groups in the directory ``top`` into an empty adjacency."""
     open_parts(adjacency, "groups", _GroupForm(), top, adjacency.packing)
 
 
@@ -245,7 +248,10 @@ def _stored_run(run: AdjacencyRun, source: BlockSource) -> AdjacencyRun:
 
 
 def purge_groups(adjacency: Adjacency, table: RelationshipTable, store: Store) -> Steps[None]:
-    """Rewrite each group that has dead entries as one run. The adjacency must be an opened one."""
+    """Erase deleted relationships: rewrite each group that has any as a single run.
+
+    ``adjacency`` must have been opened from blocks.
+    """
     groups = adjacency.groups = adjacency.groups.copy()
     for number in [number for number, group in groups.items() if group.dead]:
         entries = groups.pop(number).entries(None, table)

@@ -27,7 +27,10 @@ _PART_BYTES, _EDIT_BYTES = 600, 120
 
 
 def structure_bytes(root: RootState) -> int:
-    """Estimate the bytes, including those that other roots share. No block is read."""
+    """Estimate the unmapped memory of a root's chunks and adjacency groups, reading no block.
+
+    Memory that is shared with other roots is included.
+    """
     size = sum([_sampled(array.chunks, _chunk_bytes) for array in arrays_of(root)])
     for table in (root.labels_members, root.node_columns, root.relationship_columns):
         size += _sampled(table.sparse.chunks, _sparse_bytes)
@@ -40,7 +43,7 @@ def structure_bytes(root: RootState) -> int:
 def _sampled(parts: dict[int, T] | PartMap[T], part_bytes: Callable[[T], int]) -> int:
     if isinstance(parts, Unopened):
         return parts.size_bytes
-    listed = list(parts.copy().values())  # another thread may write to the piece
+    listed = list(parts.copy().values())  # copied, since another thread may write to it
     sample = listed[:: len(listed) // _SAMPLED_PARTS + 1]
     return len(listed) * (_PART_BYTES + sum(map(part_bytes, sample)) // max(len(sample), 1))
 

@@ -47,7 +47,7 @@ _HASHED_PER_STEP = 16_384
 
 
 def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
-    """Write the values that a heap has by now, and return the name of its directory.
+    """Write a heap's current values to ``sink``, and return the name of its directory block.
 
     Other threads may add to the heap meanwhile.
     """
@@ -141,7 +141,7 @@ def _write_runs(
 
 
 def open_heap(directory: DirectoryReader) -> Heap:
-    """Make the heap that a directory describes."""
+    """Open a stored heap from its directory block. Values are decoded on demand."""
     heap = Heap()
     heap.size_bytes, packs, retired, page_count, run_count = directory.numbers(5)
     heap.packs, heap.retired = bool(packs), bool(retired)

@@ -68,7 +68,7 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
 class StoredRun(IndexRun):
-    """A run whose segments of ``2 ** bits`` entries are read when they are first needed.
+    """A stored index run, whose segments of ``2 ** bits`` entries are loaded on first use.
 
     A run made by ``extended`` has ``blocks`` only for its first segments. The other segments are in
     memory, and each records its block in its ``stored`` field once it is written.
@@ -106,7 +106,7 @@ class StoredRun(IndexRun):
         return all(located)
 
     def write(self, sink: Sink) -> Steps[StoredRun]:
-        """Ensure that ``sink`` has all segments, and return the run that has a block for each."""
+        """Write any segments that ``sink`` lacks. Return an equal run that is fully in blocks."""
         blocks = self.blocks.copy()
         for block in blocks:
             is_kept = block.keep(sink)
@@ -295,7 +295,7 @@ def _write_segment(entries: ByteArray, owners: IntArray, sink: Sink) -> Block:
 
 
 def open_entries(directory: DirectoryReader) -> SortedEntries:
-    """Make the entries that a directory describes."""
+    """Open the stored entries of a range index from their directory block."""
     changes, part_count, recent_count = directory.numbers(3)
     parts = tuple([_open_part(directory) for _ in range(part_count)])
     recent = [directory.data() for _ in range(recent_count)]

@@ -26,7 +26,10 @@ __all__ = ["adopt_packs", "open_packs", "write_packs"]
 
 
 def write_packs(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None]:
-    """Write the packs of a root that nobody changes, and list them in ``top``."""
+    """Write a root's id-to-slot mappings (packs) to ``sink``, and list them in ``top``.
+
+    The root must not change meanwhile.
+    """
     for entities in (root.alive, root.table):
         listing = DirectoryWriter()
         for pack in entities.packing.packs.values():
@@ -40,7 +43,7 @@ def write_packs(root: RootState, sink: Sink, top: DirectoryWriter) -> Steps[None
 
 
 def open_packs(root: RootState, top: DirectoryReader) -> None:
-    """Give a new root the packs that ``top`` lists next."""
+    """Open a new root's id-to-slot mappings (packs) from the next directories in ``top``."""
     for of_nodes in (True, False):
         directory = top.next_directory()
         packing = top.shared.part(("packing", directory.name), partial(_opened, directory))
@@ -59,7 +62,7 @@ def _opened(directory: DirectoryReader) -> Packing:
 
 
 def adopt_packs(root: RootState, source: BlockSource) -> None:
-    """Let a root read from ``source`` the packs that have been written."""
+    """Switch a root's already stored packs to reading their ids from ``source``."""
     for entities in (root.alive, root.table):
         for pack in entities.packing.packs.values():
             pack.adopt(source)

@@ -1,14 +1,15 @@
-"""The directories of a piece's *parts*: the chunks of an array, or the groups of an adjacency.
+"""Directory blocks for *parts*: the chunks of an array, or the groups of an adjacency.
 
-A part is stored as blocks, which its forks mostly have too, and a short *patch* with what differs
-from them. The two are listed apart, so that a fork repeats only the patches::
+A part is stored as blocks, which its forks usually share, plus a short *patch* with its differences
+from those blocks. Blocks and patches are listed separately, so that a fork stores only the patches
+again::
 
     top -> a directory for each 256 parts: their patches
              -> a listing for each 16 parts: their blocks
 
-Opened roots share equal listings. A piece makes the objects for its parts when they are needed
-(``Unopened``), and takes those that another opened root has already. So an opened fork needs memory
-only for the changed parts that it uses.
+Opened roots share equal listings. The objects for parts are created lazily (``Unopened``), or
+reused from another opened root. So an opened fork needs memory only for the changed parts that it
+uses.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ _DIRECTORY_BITS = 8
 _LISTING_BITS = 4
 
 T = TypeVar("T")
-# The blocks of one part, each with its number of entries.
+# The blocks of one chunk or adjacency group, each with its number of entries.
 Blocks = tuple[tuple[Block, int], ...]
 StoredPart = tuple[Blocks, bytes]
 
@@ -67,7 +68,7 @@ class PartFactory(Protocol[T]):
 
 
 class _Listed(dict[int, Blocks]):
-    """An opened listing: the blocks of each part that has any."""
+    """A parsed listing block, which maps the numbers of chunks or groups to their blocks."""
 
     __slots__ = ("__weakref__", "name")
 
@@ -122,7 +123,7 @@ class _OpenedDirectory(NamedTuple):
 
 
 class Unopened(MutableMapping[int, T]):
-    """A lazy stand-in for a stored piece's dictionary of parts.
+    """A lazily loaded mapping of the stored chunks of an array, or groups of an adjacency.
 
     A lookup builds only the requested part. After as many lookups as there are parts, or on any
     other use, this object builds the whole dictionary and assigns it to ``attribute`` of ``piece``.
@@ -147,7 +148,7 @@ class Unopened(MutableMapping[int, T]):
         self._lock = threading.Lock()
 
     def stored(self) -> Iterator[tuple[int, StoredPart]]:
-        """Yield each part as it was stored, with its number, ascending."""
+        """Yield (number, (blocks, patch)) for each stored chunk or group, in ascending order."""
         for directory in self._opened.values():
             yield from directory.parts()
 
@@ -223,9 +224,9 @@ def write_parts(
     sink: Sink,
     top: DirectoryWriter,
 ) -> Steps[None]:
-    """Write the parts of a piece that nobody changes, and list their directories in ``top``.
+    """Write chunks or adjacency groups to ``sink``, and list their directories in ``top``.
 
-    ``write`` gives the sink the blocks of one part.
+    ``write`` stores the blocks of one of them. ``parts`` must not change meanwhile.
     """
     stored: Iterable[tuple[int, StoredPart]]
     if isinstance(parts, Unopened):
@@ -270,13 +271,13 @@ def _write_directory(
 def open_parts(
     piece: Any, attribute: str, form: PartFactory[Any], top: DirectoryReader, packing: Packing
 ) -> None:
-    """Set ``attribute`` of ``piece`` to a lazy mapping of the parts that ``top`` lists next."""
+    """Lazily open the next chunks or groups in the directory ``top``, as ``piece.<attribute>``."""
     opened = [_open_directory(top.next_directory()) for _ in range(top.number())]
     setattr(piece, attribute, Unopened(piece, attribute, form, opened, top.shared, packing))
 
 
 def read_parts(top: DirectoryReader) -> Iterator[tuple[int, StoredPart]]:
-    """Yield the parts that ``top`` lists next as they were stored, each with its number."""
+    """Yield (number, (blocks, patch)) for the next chunks or groups in the directory ``top``."""
     for _ in range(top.number()):
         yield from _open_directory(top.next_directory()).parts()
 

@@ -1,4 +1,4 @@
-"""Purging: a stored root without the values that were deleted or overwritten in it.
+"""Purging: rewrites a stored root so that no block retains deleted or overwritten values.
 
 Live blocks keep such values beneath patches, as garbage in heaps, and as dead entries of adjacency
 groups and indexes. The directories show which blocks are affected, except for heap garbage, which

@@ -79,10 +79,10 @@ _TRANSACTIONS_PER_DIRECTORY = 16_384
 
 
 def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
-    """Give ``sink`` the blocks of ``root`` that it lacks, and return the name of the top one.
+    """Write the blocks of ``root`` that ``sink`` lacks, and return the top block's name.
 
-    ``sink.keep`` is called for every block that the root uses. Nobody may change ``root`` until the
-    last step, but its forks may be changed. Writing may be given up after any step.
+    ``sink.keep`` is called for every block that the root uses. ``root`` must not change until the
+    generator ends, but its forks may. The generator may be abandoned after any step.
 
     Unless ``version`` has the bit ``WITH_PACKS``, a root is written as it would be without packs.
 
@@ -258,7 +258,7 @@ def _open_changes(top: DirectoryReader) -> ChangeLog:
 
 
 def adopt(root: Root, source: BlockSource) -> None:
-    """Make ``root`` read from ``source`` the parts that it shares with roots stored there.
+    """Switch ``root`` to reading its already stored data from the blocks in ``source``.
 
     This frees the in-memory copies, and the files that blocks have moved out of, once older forks
     are released. The contents stay the same and no block is read. Other threads may read ``root``

@@ -173,7 +173,7 @@ def _open_part(index: DirectoryReader, name: bytes, fields: int) -> LiveSegment:
 
 
 def _open_segment(index: DirectoryReader, name: bytes, fields: int) -> Segment:
-    """Open a segment with ``fields`` dictionaries. A segment of vectors has none."""
+    """Open a stored segment. ``fields`` is its number of term dictionaries: 0 for vectors."""
     directory = index.directory(name)
     size, first, last, size_bytes = directory.numbers(4)
     if not size:
@@ -254,7 +254,7 @@ def purge_searches(root: Root, store: Store) -> Steps[None]:
 
 
 def mark_damaged_segments(root: Root, names: Set[bytes]) -> None:
-    """Have the next refresh replace the segments that have one of these blocks."""
+    """Mark the segments that use any of the blocks ``names``, so that a refresh rebuilds them."""
     for segment in _segments(root):
         if any(page.block and page.block.name in names for page in segment.pages()):
             segment.is_damaged = True

@@ -63,7 +63,7 @@ __all__ = ["apply", "names_are_known"]
 
 
 def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
-    """Change ``root`` as the write set says. ``Root.apply`` has the contract."""
+    """Validate a write set and apply it to ``root``. See ``Root.apply`` for the contract."""
     counters = Counters()
     if write_set.has_schema:
         apply_schema(root, write_set, counters)
@@ -94,7 +94,7 @@ def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> list[A
     write_set = with_joined_creations(write_set, root.schema)
     if write_set.entity_changes is None:
         write_set = with_single_changes(write_set)
-    check_references(root, write_set.steps)  # on a follower, missing entities show a divergence
+    check_references(root, write_set.steps)  # on a follower, a failure means that it has diverged
     if not write_set.is_checked:
         check_outcome(root, write_set, partial)
     return write_set.steps

@@ -40,7 +40,7 @@ __all__ = ["ENTITY_APPLIERS", "indexes_on"]
 
 
 def indexes_on(root: IndexReads, labels: tuple[str, ...]) -> Sequence[Index]:
-    """The indexes that concern nodes with these labels; one index may be on several of them."""
+    """Return the node indexes on any of ``labels``, without duplicates."""
     by_label = root.schema.by_label
     if len(labels) == 1:
         return by_label.get(labels[0], ())
