@@ -10,9 +10,9 @@ PackStream structure:
     kind 1   Boolean   a bit for each row
     kind 2   Integer   8 bytes
     kind 3   Float     8 bytes
-    kind 4   String    offsets, 4 bytes each; the texts in UTF-8, end to end
+    kind 4   String    offsets, 4 bytes each; the texts in UTF-8, concatenated
     kind 5   Date      days since 1970-01-01, 4 bytes
-    kind 6   List of Floats   offsets, 4 bytes each; the numbers, end to end
+    kind 6   List of Floats   offsets, 4 bytes each; the numbers, concatenated
 
 For n rows there are n + 1 offsets: value i runs from offset i to offset i + 1. Numbers are
 little-endian. ``valid`` is null if there is no null among the values; else it has a bit for each

@@ -5,12 +5,12 @@
     data = connection.send(response)       # what to write to the socket
 
 Requests are answered one at a time and in order: after an event that wants an answer,
-``next_event`` says PAUSED until ``send`` has been called for it. Looking ahead is possible all
-the same: ``peek`` shows the requests that have arrived behind it, so that RUN and PULL, or BEGIN,
-RUN and PULL, can travel to the server that executes them as one.
+``next_event`` says PAUSED until ``send`` has been called for it. ``peek`` can still show the
+requests that are queued after it, so that RUN and PULL, or BEGIN, RUN and PULL, can travel to the
+server that executes them as one.
 
-One thing does not wait in the queue: ``interrupt_pending`` tells as soon as a RESET has arrived,
-and work in progress should be stopped. The request concerned is still answered after an interrupt
+RESET is noticed out of order: ``interrupt_pending`` becomes true as soon as one has arrived, and
+work in progress should be stopped. The request concerned is still answered after an interrupt
 (Ignored is then legal for any request), and everything between it and the RESET comes out as
 ``IgnoredRequest``.
 
@@ -108,7 +108,7 @@ class ServerConnection:
         self._streams: set[int] = set()
         self._last_qid = -1
 
-    # --- what is known about the connection ---------------------------------------------------
+    # --- connection state ---------------------------------------------------------------------
 
     @property
     def state(self) -> States:
@@ -145,7 +145,7 @@ class ServerConnection:
     # --- bytes in -----------------------------------------------------------------------------
 
     def receive_data(self, data: bytes) -> None:
-        """Take what the socket gave; ``b""`` means that the peer will send no more.
+        """Process bytes received from the socket. ``b""`` signals the end of the stream.
 
         Never raises for what a peer sends. Raises ``LocalProtocolError`` if called with data after
         the end, or while ``queue_full``.
@@ -260,7 +260,7 @@ class ServerConnection:
         return bool(self._queue) and self._queue[0][1:2] == _RUN_TAG
 
     def _dispatch(self) -> Event:
-        """Hand out the first request of the queue."""
+        """Dequeue and decode the next request, and check it against the state table."""
         body = self._queue.popleft()
         self._queued_bytes -= len(body) + QUEUED_MESSAGE_OVERHEAD_BYTES
         if self._resets and body == RESET_BYTES:
@@ -511,7 +511,8 @@ class ServerConnection:
         self._resets = 0
 
 
-# Tuples, because ``Pull | Discard`` would be made again for every request.
+# These are tuples for ``isinstance``, because a union such as ``Pull | Discard`` would be rebuilt
+# for every request.
 _READS = (Pull, Discard)
 _OF_TRANSACTIONS = (Run, Pull, Begin, Commit, Discard)
 _IN_TRANSACTION = (States.TX_READY, States.TX_STREAMING)

@@ -1,7 +1,8 @@
 """PackStream lists of date-times with a fixed size per item, which NumPy can write and read.
 
-PackStream lets an integer take more bytes than it needs. So any reader of Bolt 5 takes such a list,
-and one that knows the layout finds the seconds and nanoseconds without making an object.
+PackStream lets an integer take more bytes than it needs. So any Bolt 5 client can decode such a
+list, and one that knows the layout can extract the seconds and nanoseconds without creating
+objects.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 __all__ = ["DateTimeList", "pack_date_times", "unpack_date_times"]
 
 _LIST_32, _INT_64, _INT_32, _NULL = b"\xd6", b"\xcb", b"\xca", 0xC0
-# How the structures of a LocalDateTime, a DateTime and a DateTimeZoneId begin.
+# The structure headers (marker and tag) of LocalDateTime, DateTime and DateTimeZoneId.
 _LOCAL, _WITH_OFFSET, _WITH_NAME = b"\xb2d", b"\xb3I", b"\xb3i"
 _FIELDS = _INT_64 + bytes(8) + _INT_32 + bytes(4)
 _SECONDS, _NANOS, _OFFSET = slice(3, 11), slice(12, 16), slice(17, 21)

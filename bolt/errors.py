@@ -85,12 +85,12 @@ class CutShortError(PackStreamError):
 
 
 class ParameterError(BoltError):
-    """A query parameter of a kind or range that cannot be used. The connection lives on."""
+    """A query parameter has an unsupported type or is out of range. The connection stays open."""
 
     code = status.STATEMENT_TYPE_ERROR
 
 
 class EncodingError(BoltError):
-    """A value that PackStream, or the client's protocol version, has no form for."""
+    """A value cannot be represented in PackStream, or in the client's protocol version."""
 
     code = status.STATEMENT_EXECUTION_FAILED

@@ -1,11 +1,12 @@
-"""Chunks and messages.
+"""Bolt's message framing: splits messages into chunks, and reassembles them.
 
-A message travels as chunks, each a 16-bit length and as many bytes, and ends with a chunk of length
-zero. A zero chunk where no message has begun is a NOOP, sent to keep a connection alive. One
-chunk never holds parts of two messages.
+A message travels as chunks, each a 16-bit length followed by that number of bytes, and ends with a
+chunk of length zero. A zero chunk where no message has begun is a NOOP, sent to keep a connection
+alive. One chunk never holds parts of two messages.
 
-Bytes are kept only as they arrive: a length that a peer declares reserves nothing. The size of
-a message is checked against the limit when a chunk's header is read, before its body is accepted.
+Memory is allocated only for bytes that have arrived, never for a length that a peer declares. The
+size of a message is checked against the limit when a chunk's header is read, before its body is
+accepted.
 
 Source: https://neo4j.com/docs/bolt/current/bolt/message/#chunking.
 """
@@ -28,7 +29,7 @@ _read_size = Struct(">H").unpack_from
 
 
 def frame(message: bytes) -> bytes:
-    """One message as chunks of at most 65,535 bytes and the end marker."""
+    """Frame a message: split it into chunks of at most 65,535 bytes, and add the end marker."""
     size = len(message)
     if size <= CHUNK_BYTES_MAX:
         return size.to_bytes(2, "big") + message + _END
@@ -55,7 +56,7 @@ def framed_pieces(parts: Sequence[bytes]) -> list[bytes | memoryview]:
 
 
 class Deframer:
-    """Bytes in, whole messages out. ``message_bytes_max`` may be changed between calls.
+    """Reassembles messages from chunks. ``message_bytes_max`` may be changed between calls.
 
     A violation stops the deframer for good and is kept in ``failure``; the messages before it are
     still handed out, so that their answers go out before the connection is closed.
@@ -78,7 +79,7 @@ class Deframer:
         return bool(self._header or self._missing or self._pieces)
 
     def receive(self, data: bytes) -> list[bytes]:
-        """The messages that ``data`` completes, in order."""
+        """Consume received bytes, and return the messages that are now complete, in order."""
         messages: list[bytes] = []
         if self.failure is not None:
             return messages

@@ -234,7 +234,7 @@ _OF_MESSAGE: Final = [
 
 
 def chain(code: str, message: str, detail: str) -> tuple[str, str]:
-    """The status of an error and that of its cause, each empty where nothing more is known."""
+    """Look up the GQLSTATUS of an error and of its cause; "" where there is no specific one."""
     last = code.rsplit(".", 1)[-1]
     for name, pattern, found in _OF_MESSAGE:
         if name == last and pattern.match(message):

@@ -1,4 +1,4 @@
-"""The handshake: is this Bolt at all, and which version do both sides speak?
+"""Bolt's handshake: checks the magic bytes, and negotiates the protocol version.
 
 A client opens with four bytes of identification and four slots of four bytes, best first. A slot is
 ``00 range minor major`` and stands for ``major.minor`` and the ``range`` minor versions below it.
@@ -49,7 +49,7 @@ _HTTP_VERBS = (b"GET ", b"POST", b"HEAD", b"PUT ", b"OPTI", b"DELE", b"PATC", b"
 
 
 def check_magic(data: bytes) -> None:
-    """Raise ``RemoteProtocolError`` unless ``data`` can be, or begins with, Bolt's identification.
+    """Raise ``RemoteProtocolError`` unless ``data`` matches Bolt's magic bytes so far.
 
     Works on the first bytes as they come, so that a client of another protocol is rejected at once.
     The message names what the bytes look like, because the usual cause is a client with the wrong
@@ -99,7 +99,7 @@ def encode_version(version: tuple[int, int]) -> bytes:
 
 
 def encode_manifest(preference: Sequence[tuple[int, int]] = PREFERENCE) -> bytes:
-    """The server's versions as ranges, best first, and no capabilities."""
+    """Encode the manifest: the server's version ranges, newest first, and no capabilities."""
     ranges: list[list[int]] = []  # each is [major, highest minor, number of lower minors]
     for major, minor in sorted(preference, reverse=True):
         last = ranges[-1] if ranges else None
@@ -140,7 +140,7 @@ def read_choice(
 def no_common_version(
     slots: bytes, preference: Sequence[tuple[int, int]] = PREFERENCE
 ) -> RemoteProtocolError:
-    """The error, with its final bytes to send, for when ``choose`` finds no version."""
+    """Build the error for a failed version negotiation, including the reply to the client."""
     return RemoteProtocolError(
         f"the client offers no version of Bolt that this server speaks ({_listed(preference)}): "
         f"offered {slots.hex(' ', 4)}",

@@ -28,8 +28,8 @@ structure from Bolt 6.0 on, and before that a map (``originalType``, ``reason``)
 Zones: a fixed offset is read as ``datetime.timezone``, as the engine makes it. A named zone is
 read as ``pytz``'s, whose instances keep which of its two offsets an ambiguous local time has; the
 engine and the driver take them. Values with ``zoneinfo`` zones are written as well. Offsets are
-worked out here, because ``neo4j.time`` allows whole minutes only and Bolt, like history, has
-seconds.
+worked out here, because ``neo4j.time`` allows whole minutes only while Bolt and historical time
+zones have offsets with seconds.
 
 Source: https://neo4j.com/docs/bolt/current/bolt/structure-semantics/.
 """

@@ -28,9 +28,9 @@ class Limits:
     message_bytes_max: int
     # The maximum nesting depth of containers (message, map, list, structure).
     depth_max: int
-    # Items of lists, entries of maps and fields of structures in one message, all levels together.
-    # A container's size in memory is unrelated to its size on the wire: an empty list is one byte
-    # on the wire and 56 in memory.
+    # The limit on list items, map entries and structure fields in one message, at all levels. A
+    # container's size in memory is unrelated to its size on the wire: an empty list is one byte on
+    # the wire and 56 in memory.
     elements_max: int
     # The size of received, unprocessed messages above which ``ServerConnection.queue_full`` is
     # true.
@@ -70,7 +70,8 @@ RESULTS = Limits(
     queue_bytes_max=2**31 - 1,
 )
 
-# Results open at once in one explicit transaction. Each holds a cursor and a snapshot on a server.
+# The limit on open results in one explicit transaction. Each holds a cursor and a snapshot on a
+# server.
 STREAMS_MAX = 1_000
 
 # The memory overhead of a queued message (object headers, queue slot), so that a flood of one-byte

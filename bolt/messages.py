@@ -1,9 +1,9 @@
 """The classes of Bolt's requests and responses, and the decoding of requests.
 
 A request is decoded into one shape for all versions; what differs on the wire (where credentials
-travel, what ROUTE's third field is) ends here. A query's parameters are the exception to
-decoding: they stay bytes, checked against the limits, because only the server that runs the query
-needs the values.
+travel, what ROUTE's third field is) is hidden from callers. A query's parameters are the exception
+to decoding: they stay bytes, checked against the limits, because only the server that runs the
+query needs the values.
 
 Source: https://neo4j.com/docs/bolt/current/bolt/message/.
 """
@@ -92,7 +92,7 @@ RESET_BYTES = bytes((0xB0, RequestTag.RESET))
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """Greeting. ``extra`` holds user_agent, bolt_agent, routing, ... without any credentials.
+    """Bolt's HELLO. ``extra`` holds user_agent, bolt_agent, routing, etc., but no credentials.
 
     ``auth`` is the authentication token where the version sends it here (5.0 and before), else
     None: a LOGON follows. ``routing`` in ``extra`` is None or absent for a client that wants no
@@ -114,14 +114,14 @@ class Logon:
 
 @dataclass(frozen=True, slots=True)
 class Logoff:
-    """Forget the user; a LOGON follows."""
+    """Log the current user off. A LOGON follows."""
 
     tag: ClassVar[RequestTag] = RequestTag.LOGOFF
 
 
 @dataclass(frozen=True, slots=True)
 class Goodbye:
-    """The client leaves. Not answered."""
+    """The client is closing the connection. This request has no response."""
 
     tag: ClassVar[RequestTag] = RequestTag.GOODBYE
 
@@ -205,7 +205,7 @@ class Route:
 
 @dataclass(frozen=True, slots=True)
 class Telemetry:
-    """Which interface of the driver is in use; ``api`` is a small integer."""
+    """Reports which of the driver's APIs the program uses, as a small integer."""
 
     tag: ClassVar[RequestTag] = RequestTag.TELEMETRY
     api: int
@@ -310,7 +310,7 @@ class Failure:
 
 @dataclass(frozen=True, slots=True)
 class Ignored:
-    """The request was not looked at."""
+    """The request was skipped, because of an earlier failure or a pending RESET."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 Up to Bolt 5.4 a client finds ``notifications``, if there are any. From 5.6 on it finds
 ``statuses``: always one for the result itself (``00000`` done; ``00001`` done, without columns;
-``02000`` no rows), and one for each notification, in an order of the specification's.
+``02000`` no rows), and one for each notification, in the order that the specification prescribes.
 
 A client can filter notifications for a connection, a transaction or a query. The filter travels
 with every request, so it is packed into an integer: two bits for the minimum severity, and one bit
@@ -56,7 +56,7 @@ _CATEGORIES = {
 
 
 def chosen(extra: Mapping[str, Any], otherwise: int = 0) -> int:
-    """The notification filter in the extra fields of HELLO, BEGIN or RUN, or else ``otherwise``.
+    """Encode the notification filter of HELLO, BEGIN or RUN, with defaults from ``otherwise``.
 
     An unknown severity or category, as from a newer client, disables nothing.
     """
@@ -78,7 +78,7 @@ def chosen(extra: Mapping[str, Any], otherwise: int = 0) -> int:
 
 
 def wanted(notifications: tuple[Notification, ...], choice: int) -> tuple[Notification, ...]:
-    """The notifications that a client's choice has not switched off."""
+    """Return the notifications that pass the client's filter ``choice`` (see ``chosen``)."""
     if not choice or not notifications:
         return notifications
     least = choice & 0b11

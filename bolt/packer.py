@@ -2,9 +2,8 @@
 
 A packer is a table from ``type(value)`` to a function that returns bytes, so a scalar costs one
 lookup and one call, and a list is one ``join`` of its items' bytes. The bytes of small integers, of
-headers and of map keys are made once. A column whose values are alike is packed without a call for
-each: maps with the same keys, and structures, field by field. Every value is written in its
-shortest form.
+headers and of map keys are cached. A column of values of one type is packed in bulk: maps with the
+same keys, and structures, are packed field by field. Every value is written in its shortest form.
 
 Source: https://neo4j.com/docs/bolt/current/packstream/.
 """
@@ -112,7 +111,7 @@ _FLOAT, _STR = {float}, {str}
 
 
 def _pack_floats(values: Any) -> bytes:
-    """The items of a list of floats: a marker and eight bytes for each."""
+    """Encode the items of a list of floats in bulk, each as a marker and eight bytes."""
     count = len(values)
     numbers = pack_struct(f">{count}d", *values)
     packed = bytearray(9 * count)

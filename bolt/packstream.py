@@ -1,6 +1,7 @@
 """PackStream, versions 1 and 2: the format, and reading it. Writing is in :mod:`bolt.packer`.
 
-A value begins with a marker byte that holds its type and, for small ones, its size or itself:
+A value begins with a marker byte that holds its type and, for small ones, its size or the value
+itself:
 
     00..7F, F0..FF  integer -16..127      80..8F, D0 D1 D2  string
     C8 C9 CA CB     integer, 8..64 bits   CC CD CE          bytes
@@ -8,8 +9,8 @@ A value begins with a marker byte that holds its type and, for small ones, its s
     C0 C2 C3        null, false, true     A0..AF, D8 D9 DA  map
     E0              UUID, 16 bytes        B0..BF            structure: field count, tag byte, fields
 
-UUIDs are all that version 2 adds. They are read whatever the version: no client of an older one
-sends any.
+Version 2 adds only UUIDs. They are decoded regardless of the version, since older clients never
+send them.
 
 Reading goes over one whole message held in ``bytes``, so that every check is a comparison with its
 length. A declared size is accepted only if that many bytes remain (each element takes at least
@@ -89,7 +90,10 @@ class _UnpackState:
         self.read_floats = read_floats
 
     def take(self, count: int, least_bytes: int, at: int, depth: int) -> None:
-        """Account for a container of ``count`` elements that need ``least_bytes`` or more."""
+        """Check a container of ``count`` elements against the remaining bytes and the limits.
+
+        ``least_bytes`` is the minimum encoded size of its content.
+        """
         if least_bytes > self.end - at:
             raise PackStreamError(
                 f"a container of {count} elements is declared at byte {at}, but only "
@@ -112,7 +116,7 @@ def unpack(
     hook: StructureHook | None = None,
     read_floats: FloatsHook | None = None,
 ) -> tuple[Any, int]:
-    """Read one value at ``start``; return it and the offset behind it.
+    """Decode the value at offset ``start``, and return it with the offset of its end.
 
     Structures are given to ``hook``, or become :class:`Structure`. Exceptions from ``hook``
     propagate. Raises ``PackStreamError``.
@@ -130,9 +134,9 @@ def unpack(
 def unpack_message(
     data: bytes, limits: Limits = AUTHENTICATED, raw_field: int = -1
 ) -> tuple[int, list[Any]]:
-    """Read a message, which is one structure: its tag and its fields.
+    """Decode a message, which is a single structure, into its tag and its fields.
 
-    The field numbered ``raw_field`` (from 0) is checked and given as bytes. Raises
+    The field numbered ``raw_field`` (from 0) is only validated, and returned as bytes. Raises
     ``PackStreamError``, also if anything follows the structure.
     """
     reading = _UnpackState(len(data), limits, None)
@@ -207,7 +211,7 @@ def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
 
 
 def skip(data: bytes, start: int = 0, limits: Limits = AUTHENTICATED) -> int:
-    """Check one value at ``start`` and return the offset behind it. Raises ``PackStreamError``."""
+    """Validate the value at ``start``, and return its end offset. Raises ``PackStreamError``."""
     reading = _UnpackState(len(data), limits, None)
     try:
         stop = _skip(data, start, limits.depth_max, reading)
@@ -246,7 +250,7 @@ def _unpack(data: bytes, at: int, depth: int, reading: _UnpackState) -> tuple[An
 def _unpack_marked(
     data: bytes, at: int, marker: int, depth: int, reading: _UnpackState
 ) -> tuple[Any, int]:
-    """Read a value other than a number whose marker is between C0 and EF."""
+    """Decode a non-numeric value whose marker is between C0 and EF."""
     if marker in _STRINGS or marker in _BYTES:
         start, stop = _sized(data, at, marker, reading.end)
         raw = data[start:stop]
@@ -284,7 +288,7 @@ def _reserved(marker: int, at: int) -> PackStreamError:
 
 
 def _size(data: bytes, at: int, marker: int) -> tuple[int, int]:
-    """The size behind a sized marker, and the offset behind the size."""
+    """Decode the size field that follows ``marker``; return it and the offset after it."""
     width = marker & 3
     if width == 0:
         return data[at], at + 1
@@ -328,7 +332,7 @@ def _unpack_list(
 def _unpack_map(
     data: bytes, at: int, count: int, depth: int, reading: _UnpackState
 ) -> tuple[dict[str, Any], int]:
-    """Read a map. A repeated key takes its last value, as it does in drivers."""
+    """Decode a map. For a repeated key the last value wins, as it does in drivers."""
     reading.take(count, 2 * count, at, depth)
     entries: dict[str, Any] = {}
     below = depth - 1

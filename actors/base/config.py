@@ -2,12 +2,11 @@
 
 Two JSON files describe a cluster. The *coordination file* lists the servers, one
 ``[server_id, host, rpc_port]`` each; the *raft file* is an object with the five constants of the
-protocol. Both become frozen dataclasses here. Everything in this module is pure but
-:func:`read_text`, the one door to the file system, and nothing here is slow to import, so that
-a mistake is answered before anything heavy is loaded.
+protocol. Both become frozen dataclasses here. Only :func:`read_text` accesses the file system. The
+module is quick to import, so mistakes are reported before any heavy library is loaded.
 
-Checking has two layers. Parsing knows the *shape* (a list of triples, an object with exactly these
-keys) and can point at a line and column. ``validate()`` knows the *values*, and is run on
+Checking has two layers. Parsing checks the *shape* (a list of triples, an object with exactly these
+keys) and can point at a line and column. ``validate()`` checks the *values*, and is run on
 configurations built in Python as well as on those read from files. Both raise
 :class:`ConfigurationError`, which always says where (file and entry), what, and what to do. The
 first mistake found ends the check. A legal but unwise setting is not an error: it is returned in
@@ -55,12 +54,12 @@ __all__ = [
     "shown",
 ]
 
-# A cluster of nine needs about 300 bytes. A file above this limit was named by mistake, such as a
-# log or a device.
+# The size limit of a configuration file. A cluster of nine needs about 300 bytes, so a file above
+# the limit, such as a log, was named by mistake.
 FILE_BYTES_MAX = 1 << 20
 
-# Nine servers survive four failures. Each further one makes the leader send every entry once more
-# and wait for a larger majority, and buys no availability that anybody has asked for.
+# The maximum number of servers in a Raft group. Nine survive four failures. More would only add
+# replication work, and make every write wait for a larger majority.
 SERVERS_MAX = 9
 
 # The maximum number of hosts, over all Raft groups. Every gateway watches every server.
@@ -69,21 +68,22 @@ HOSTS_MAX = 256
 # of the host's entry in the coordination file: [4, "10.0.0.4", 7001, "join"].
 JOIN = "join"
 
-# Ids are never reused. This limit allows a server to be replaced every day for 27 years. A larger
-# number was probably typed in the wrong place, such as a port, and would use up all ids below it.
+# The highest server id. Ids are never reused. This limit allows a server to be replaced every day
+# for 27 years. A larger number was probably typed in the wrong place, such as a port, and would use
+# up all ids below it.
 SERVER_ID_MAX = 9_999
 
 # Raft section 5.6 asks for broadcast time << election timeout: with fewer than three heartbeats in
 # one timeout, a single one that is late would depose a healthy leader.
 HEARTBEATS_PER_TIMEOUT_MIN = 3
 
-# An hour. A longer timer was probably given in the wrong unit, such as microseconds.
+# The upper limit of every timer: one hour. A larger value was probably given in the wrong unit.
 TIMEOUT_MS_MAX = 3_600_000
 
 # With fewer entries between two snapshots, the server would do nothing but write snapshots.
 LOG_THRESHOLD_MIN = 10
 
-# The log since the last snapshot is held in memory and replayed at start.
+# The upper limit on entries between snapshots, since they are held in memory and replayed at start.
 LOG_THRESHOLD_MAX = 10_000_000
 
 NO_COMPACTION = -1
@@ -95,7 +95,8 @@ SHOWN_CHARACTERS_MAX = 80
 
 COORDINATION_EXAMPLE = '[[1, "10.0.0.1", 7001], [2, "10.0.0.2", 7001], [3, "10.0.0.3", 7001]]'
 
-# RFC 1123 section 2.1, and the underscore besides: container runtimes hand out such names.
+# One label of a host name (RFC 1123 section 2.1). Underscores are also allowed, because container
+# runtimes generate such names.
 _HOST_LABEL = re.compile(r"[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?")
 
 
@@ -124,7 +125,7 @@ def refuse_flag(flag: str, message: str, remedy: str) -> NoReturn:
 
 
 def shown(value: object) -> str:
-    """``value`` as its JSON text, escaped and cut to what fits on a line."""
+    """Format a value as JSON for an error message, truncated to fit on a line."""
     try:
         text = json.dumps(value, default=repr)
     except RecursionError:
@@ -133,7 +134,7 @@ def shown(value: object) -> str:
 
 
 def is_whole_number(value: object) -> bool:
-    """True for an integer. ``True`` is no integer here, although Python holds that it is."""
+    """Whether ``value`` is an ``int`` and not a ``bool``."""
     return isinstance(value, int) and not isinstance(value, bool)
 
 
@@ -143,7 +144,7 @@ _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
 def _address(host: str) -> _Address | None:
-    """The address that ``host`` spells, an IPv4-mapped one as IPv4; None if it is a name."""
+    """Parse ``host`` as an IP address; None if it is not one. IPv4-mapped IPv6 becomes IPv4."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:
@@ -231,7 +232,7 @@ class Member:
 class Coordination:
     """The members of the cluster: the contents of the coordination file."""
 
-    members: tuple[Member, ...]  # in the order of the file; by id once loaded
+    members: tuple[Member, ...]  # in file order during validation; sorted by id once loaded
     # Whether ids may be missing, as they are once servers have been added to and removed from a
     # running cluster. Otherwise the ids run from 1 to the number of servers.
     gaps: bool = False
@@ -401,7 +402,7 @@ class RaftConfig:
     # random each time from min to max, both included (Raft section 5.2).
     election_timeout_min: int
     election_timeout_max: int
-    # A leader lets its followers hear from it at least this often.
+    # The maximum interval between a leader's messages to each follower.
     heartbeat_interval: int
     # The timeout for a write to reach a majority. After it, the client is told that the outcome is
     # unknown.
@@ -536,7 +537,7 @@ def load_raft(path: str | os.PathLike[str]) -> RaftConfig:
 
 
 def read_text(path: str | os.PathLike[str]) -> str:
-    """The text of a configuration file: the only place of this module that reads one.
+    """Read a configuration file as text. This is the module's only file access.
 
     Raises :class:`ConfigurationError` if it is not a readable regular file of UTF-8 text of at
     most ``FILE_BYTES_MAX`` bytes. A pipe is refused because opening one may wait for ever.
@@ -599,7 +600,7 @@ def _parse_json(text: str, file: str) -> Any:
     except RecursionError:
         fail("", "lists or objects are nested too deeply", "name the configuration file")
     except ValueError:
-        # Python converts no integer of more than some thousand digits.
+        # Python refuses to parse an integer with more than a few thousand digits.
         fail("", "a number in it has too many digits", "correct that number")
 
 

@@ -1,8 +1,8 @@
 """The CSV reader of LOAD CSV and of the importer (RFC 4180).
 
-A piece of text is split at once, so that no Python code sees a single character. A regular
-expression takes the quoted cells out, and leaves one quote in the place of each. What remains is
-split at its line ends and delimiters, and the quoted cells are put back.
+Text is split in bulk, without a Python loop over its characters. A regular expression takes the
+quoted cells out, and leaves one quote in the place of each. What remains is split at its line ends
+and delimiters, and the quoted cells are put back.
 
 Python's ``csv`` cannot tell an empty cell from ``""``, which ``neo4j-admin database import`` does.
 """
@@ -60,7 +60,7 @@ class Records:
     widths: IntArray
     first_lines: IntArray
     last_lines: IntArray
-    faults: dict[int, Fault]  # by the record's index
+    faults: dict[int, Fault]  # the malformed cells, keyed by the index of their record
     chars: int  # the total length of the records' text
 
     def rows(self) -> list[list[Any]]:
@@ -85,7 +85,7 @@ def read_records(
         trims: with ``lenient``, blanks around a cell without quotes are left out, too.
 
     Raises:
-        BadRecord: a quote is never closed, or is the delimiter, too.
+        BadRecord: a quote is never closed, or the quote character equals the delimiter.
     """
     if delimiter == quote:
         raise BadRecord(1, f"{quote!r} cannot be both the delimiter and the quote")

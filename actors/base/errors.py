@@ -5,17 +5,17 @@
     RayftError
     ├── NotDone                      certainly not executed, and never will be: retry is safe
     │   ├── NotLeader                the server asked does not lead, or no longer in that term
-    │   │   └── NoLeader             nobody does, as far as can be seen from here
+    │   │   └── NoLeader             no leader is reachable
     │   └── Overloaded               a queue is full
     ├── OutcomeUnknown               the write may or may not have been executed; never retryable
     ├── DirectoryRefused             wrong, foreign, locked or damaged data directory; untouched
-    │   ├── IdentityDamaged          it does not say any more whose it is
+    │   ├── IdentityDamaged          its identity file cannot be read
     │   ├── Outdated                 a newer version has written it: this one cannot go on
     │   └── ServerRemoved            its server was removed from the cluster
     ├── Diverged                     this server's graph is wrong; the process must end
-    ├── Restart                      all is well, and goes on in a new process
-    ├── NoDiskRoom                   a checkpoint was given up before it filled the disk
-    └── DiskFailure                  a write or sync failed; the process must end
+    ├── Restart                      not a failure: the server continues in a new process ├──
+    NoDiskRoom                   a checkpoint was given up before it filled the disk └── DiskFailure
+    a write or sync failed; the process must end
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ class Overloaded(NotDone):
 
 
 class OutcomeUnknown(RayftError):
-    """The write was sent on and nobody can say any more whether it was executed."""
+    """The write was sent to a server, and it is unknown whether it was committed."""
 
 
 class DirectoryRefused(RayftError):
@@ -129,7 +129,7 @@ class DiskFailure(RayftError):
 
 
 def for_python(text: str) -> str:
-    """Reword a message about the start of a server, so that it names arguments instead of flags."""
+    """Reword a startup message for the Python API, by replacing flags with argument names."""
     text = text.replace("--durability_directory", "directory")
     return re.sub(r"(?<!\S)--(port|readers|allow_user_functions)\b", r"\1", text)
 

@@ -4,12 +4,14 @@ A *format* is a number that stands for everything that servers write for one ano
 entries, snapshots. Each server announces the newest one that it reads (``Introduction.format``, and
 every message). So
 
-* the log is read by all members, so its format is a matter of all: it stands in the replicated
-  state, and the leader raises it by an entry (``log_commands.FormatRaised``) once every member has
-  announced a newer one. It never falls. A new cluster begins in the format of its first leader;
-* everything is written in the oldest form that can say it. What only a newer one can say, a new
-  kind of log entry for instance, is refused until the format is raised (``require``), so a snapshot
-  and a log that have nothing new in them can be read by the last release, and one can go back;
+* the log is read by all members, so all must agree on its format. That format is stored in the
+  replicated state, and the leader raises it by an entry (``log_commands.FormatRaised``) once every
+  member has announced a newer one. It never decreases. A new cluster begins in the format of its
+  first leader;
+* everything is written in the oldest format that can represent it. Anything that needs a newer
+  format, a new kind of log entry for instance, is refused until the format is raised (``require``),
+  so a snapshot and a log that have nothing new in them can be read by the last release, and a
+  downgrade is possible;
 * servers talk only to recent releases (``OLDEST_PEER``), but open the data of every format. The
   first entry that a leader adds to an older log raises its format.
 
@@ -37,7 +39,7 @@ A message that travels as a Python object, because it holds handles of actors, i
 fields are only ever appended, with defaults (``appendable``), under a name that does not change
 when the class moves to another module (``pickled_names.py``).
 
-To add something to what servers say: give it a new kind, or append it where old readers skip it;
+To add something to messages or the log: give it a new kind, or append it where old readers skip it;
 enter the kind in ``log_commands.FIRST_FORMATS``; raise ``NEWEST`` if a version with the present one
 has been released. ``tests/unit/actors/database/rpc/test_formats.py`` holds messages, entries and
 files of each format as they were written then.
@@ -191,7 +193,7 @@ def skipped_text(older_server: int) -> str:
 
 
 def appendable(cls: _Class) -> _Class:
-    """Let a frozen dataclass with slots read what other versions have pickled.
+    """Let a frozen dataclass with slots unpickle instances that have more or fewer fields.
 
     Extra fields of a newer version are dropped; fields that an older one lacks get their defaults.
     This is a decorator because before Python 3.11.4, ``dataclass`` replaces a ``__setstate__`` that

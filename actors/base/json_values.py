@@ -1,8 +1,8 @@
-"""Values of the engine or the driver as plain JSON, for programs that know nothing of Neo4j.
+"""Converts values of the engine or the Neo4j driver to plain JSON.
 
-Dates and other values that JSON lacks become text, and vectors lists. Files and the shell have
-points as maps. Neo4j's Query API has them as text, and leaves out the names of time zones
-(https://neo4j.com/docs/query-api/current/plain-json/).
+Dates and other values that JSON lacks become text, and vectors become lists. Points become maps in
+files and in the shell. Neo4j's Query API formats points as text, and leaves out the names of time
+zones (https://neo4j.com/docs/query-api/current/plain-json/).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Every bound of this package, with its reason."""
+"""The limits and timeouts of servers and gateways, each with its rationale."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ WRITE_BUFFER_BYTES_MAX = 64 * 1024
 # The limit on the total size of one gateway's unanswered requests. Beyond it, clients get a
 # transient error.
 OUTSTANDING_BYTES_MAX = 512 * 2**20
-# Requests in one message between gateway and server.
+# The maximum number of requests in one message from a gateway to a server.
 BATCH_REQUESTS_MAX = 1_024
 
 # --- server ------------------------------------------------------------------
@@ -98,7 +98,7 @@ GROUP_COMMIT_WRITES = 32
 # While batches of writes follow one another within this time, the commit index travels with the
 # next batch. After the last batch, followers receive it with this delay.
 COMMIT_DELAY_MS = 10
-# Write requests waiting to be executed; beyond it they are refused as overloaded.
+# The limit on queued write requests. Further ones are refused as overloaded.
 WAITING_WRITES_MAX = 20_000
 # The limit on the total size of waiting writes, whose parameters stay in memory until they run.
 WAITING_WRITES_BYTES_MAX = 256 * 2**20
@@ -192,7 +192,8 @@ LEADER_SECONDS_MAX = 10.0
 # How long a read waits until the log is applied up to its bookmark (Neo4j: 30 s). A bookmark from
 # another cluster, or from before a recovery, may name an index that is never reached.
 BOOKMARK_SECONDS_MAX = 30.0
-# Memory of one query: rows held by sorting, grouping, collecting, or by the result of a write.
+# The memory limit of one query, for rows held by sorting, grouping, collecting, or a write's
+# result.
 QUERY_BYTES_MAX = 1 * 2**30
 # The size limit of one query's spill files. An endless sort reaches it well before its timeout.
 QUERY_DISK_BYTES_MAX = 8 * 2**30
@@ -226,8 +227,8 @@ INBOX_MESSAGES_MAX = 10_000
 # The limit on the total size of the queued messages. A leader's limit on bytes in flight to one
 # follower is far lower.
 INBOX_BYTES_MAX = 64 * 2**20
-# The log in memory and on disk: a snapshot is taken at this size even if there are fewer entries
-# than log_size_snapshot_threshold.
+# The log size at which a snapshot is taken even if there are fewer entries than
+# log_size_snapshot_threshold. It bounds the log in memory and on disk.
 LOG_BYTES_MAX = 512 * 2**20
 # A checkpoint is due when the log since the last one reaches this size, which bounds the replay at
 # startup. A full (not incremental) snapshot also waits until the log is as large as the previous
@@ -242,13 +243,16 @@ LOG_LEFT_BYTES_MAX = 8 * 2**20
 # They are limited to this size, and in number to a tenth of log_size_snapshot_threshold (etcd keeps
 # 5,000 entries).
 LOG_KEPT_BYTES_MAX = 64 * 2**20
-# Unarchived entries are retained too, up to this size (``state_machine/log_archiving.py``).
+# The size limit of the entries that are retained after a snapshot because they are not archived yet
+# (``state_machine/log_archiving.py``).
 LOG_UNARCHIVED_BYTES_MAX = 256 * 2**20
 # A snapshot file that is being sent is kept for this time after the follower's last request.
 SNAPSHOT_LEASE_SECONDS = 60.0
-# Superseded snapshot files kept for such followers: bounds the disk space.
+# The limit on superseded snapshot files that are kept for followers still fetching them. It bounds
+# the disk space.
 SNAPSHOT_LEASES_MAX = 2
-# Registered functions (``user_code.py``) are in every server's memory and in snapshot headers.
+# The limit on the total size of registered functions (``user_code.py``), which are held in every
+# server's memory and in snapshot headers.
 FUNCTIONS_BYTES_MAX = 16 * 2**20
 # The default limit on a cluster's databases (Neo4j: 100). A starting server reads the list of all
 # databases, and SHOW DATABASES has a row for each database and server.
@@ -277,12 +281,12 @@ DIGEST_DATABASES_MAX = 64
 # Writes are refused while the disk has less free space than this. The reserve is for the log until
 # a snapshot frees space, and for the beginning of that snapshot.
 DISK_FREE_BYTES_MIN = 256 * 2**20
-# How long SHOW STORAGE INFO (the original's limit) and SHOW TRANSACTIONS wait for a server.
+# How long SHOW STORAGE INFO, SHOW TRANSACTIONS and similar requests wait for a server.
 INFORMATION_SECONDS_MAX = 1.0
 # How long SHOW DATABASES waits for one server before it asks the next.
 LISTING_SECONDS_MAX = 2.0
-# The size of a transaction's metadata, which others can see; longer metadata is not kept. Neo4j's
-# limit is 2,048 characters.
+# The size limit of a transaction's metadata, which others can see. Larger metadata is dropped.
+# Neo4j's limit is 2,048 characters.
 METADATA_BYTES_MAX = 4 * 2**10
 # The limit on concurrent backups from one server. Each pins a version of the graph, and uses one
 # core while it is made.
@@ -293,7 +297,7 @@ BACKUPS_MAX = 2
 RESTORE_BYTES_MAX = (
     os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") if hasattr(os, "sysconf") else 0
 )
-# One request of a restore, in PackStream bytes.
+# The size limit of the data in one RESTORE DATABASE PART request.
 RESTORE_PART_BYTES_MAX = 1 * 2**20
 # The idle timeout after which a restore is abandoned.
 RESTORE_IDLE_SECONDS_MAX = 60.0

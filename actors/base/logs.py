@@ -1,4 +1,4 @@
-"""Logs of an actor's process: JSON lines into a rotating file of its data directory.
+"""Logging for actors: JSON lines, written to a rotating file in the data directory.
 
 Query texts, parameters and credentials never go into this log. The audit log and the query log,
 which have files of their own (``event_file``), show texts only with their values masked.
@@ -42,7 +42,7 @@ __all__ = [
     "use_own_log",
 ]
 
-# Two old files and the current one: enough to look back some days, bounded.
+# The size at which a log file is rotated, and the number of old files kept. They cover some days.
 LOG_BYTES_MAX = 10 * 2**20
 LOG_FILES_KEPT = 2
 _LOG_MODE = 0o666  # the umask applies, so an operator can give a log collector access
@@ -152,7 +152,7 @@ class Repetitions:
 
 
 class OwnLog:
-    """A log file that needs no configuration of the process. Thread-safe."""
+    """A log file that is independent of the process's logging configuration. Thread-safe."""
 
     def __init__(self, path: Path, server_id: int) -> None:
         self._file = logging.StreamHandler(_RotatingFile(path))
@@ -190,7 +190,7 @@ class _ThreadLogger(threading.local):
 
 
 class _LoggerProxy:
-    """Has the methods of a logger of structlog, and writes to the calling thread's log."""
+    """A stand-in for a structlog logger, which forwards each call to the current thread's log."""
 
     def __getattr__(self, level: str) -> Callable[..., None]:
         if level.startswith("_"):
@@ -234,7 +234,7 @@ def new_thread(name: str, task: Callable[[], None]) -> threading.Thread:
 
 
 def configure_logs(path: Path, server_id: int) -> None:
-    """Send everything that structlog and logging say to ``path``."""
+    """Direct all output of ``structlog`` and ``logging`` to the rotating file at ``path``."""
     import structlog
 
     handler = logging.StreamHandler(_RotatingFile(path))

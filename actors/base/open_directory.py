@@ -1,4 +1,4 @@
-"""A directory that is reached through its descriptor.
+"""File operations relative to an open directory descriptor, which survive a rename.
 
 People rename directories while they are in use, such as to deploy a rebuilt graph. The path then
 leads to another database. The calls of the ``openat`` family, which Linux and macOS both have,
@@ -23,7 +23,7 @@ DIRECTORY_MODE = 0o700
 
 
 class OpenDirectory:
-    """The directory that was at ``path``. Names are relative to it; methods raise ``OSError``."""
+    """An open directory. File names are relative to it, and methods may raise ``OSError``."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -60,7 +60,10 @@ class OpenDirectory:
 
     @contextmanager
     def folder(self, name: str) -> Iterator[int]:
-        """Provide a descriptor of a folder. Threads cannot share one, because it has a position."""
+        """Open a subfolder, and yield its descriptor.
+
+        Each use gets a new descriptor, because threads must not share its read position.
+        """
         descriptor = self.descriptor(name, os.O_RDONLY | os.O_DIRECTORY)
         try:
             yield descriptor

@@ -1,4 +1,4 @@
-"""The rules for a path that a user names for output, such as that of an export or a backup.
+"""Safety checks for output paths that users choose, such as those of exports and backups.
 
 Output never overwrites a database, whatever the flags. Unfinished output gets a unique temporary
 name, so no existing file is removed to make room for it.
@@ -19,12 +19,13 @@ _SERVER_FILES = ("identity.json", "raft", "snapshots")
 _SERVER_NAME = re.compile(r"server_\d+")
 # Essential files that a database keeps beside its servers' directories.
 _BESIDE_SERVERS = re.compile(r"server_\d+\.keeper|rayft\.shared|auth_token")
-# A name has at most 255 bytes, and a character at most four.
+# Names are truncated to this length, so that with their suffix they fit the 255 bytes of a file
+# name even at four bytes per character.
 _NAME_CHARACTERS_MAX = 56
 
 
 def unfinished_name(name: str) -> str:
-    """A new name for output that is to be called ``name`` once it is complete."""
+    """Generate a unique temporary name for output that is renamed to ``name`` when complete."""
     return f"{name[:_NAME_CHARACTERS_MAX]}.{secrets.token_hex(8)}.part"
 
 
@@ -66,5 +67,5 @@ def _is_server(folder: Path) -> bool:
 def _holds_working_directory(folder: Path) -> bool:
     try:
         return any(map(folder.samefile, Path.cwd().parents))
-    except OSError:  # the working directory was removed, or is below one of another user
+    except OSError:  # the working directory was removed, or a parent is inaccessible
         return False

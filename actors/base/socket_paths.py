@@ -1,4 +1,4 @@
-"""The directory for Unix sockets, whose paths must be far shorter than those of files."""
+"""Chooses a directory for Unix sockets, whose paths are limited to about 100 bytes."""
 
 from __future__ import annotations
 

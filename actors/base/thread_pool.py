@@ -1,4 +1,4 @@
-"""A pool of threads that also works while the program ends.
+"""A thread pool that keeps working during interpreter shutdown.
 
 ``ThreadPoolExecutor`` refuses work once the main thread has ended. A program's other threads, and
 its ``atexit`` handlers, still use the database then.
@@ -89,7 +89,7 @@ class ThreadPool(Executor):
                     return
                 future, call = self._calls.popleft()
             _run(future, call)
-            del future, call  # an idle thread must not keep a handle alive
+            del future, call  # an idle thread must not keep a database handle alive
 
 
 def _run(future: Future[T], call: Callable[[], T]) -> None:

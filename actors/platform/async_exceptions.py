@@ -1,4 +1,7 @@
-"""The only way to stop a user's Python function that loops in a thread (``watchdog.py``)."""
+"""Raises an exception in another thread.
+
+This is the only way to stop a user's Python function that loops (``watchdog.py``).
+"""
 
 from __future__ import annotations
 

@@ -25,7 +25,7 @@ def _fixed_offset(minutes: int) -> Any:
 
 @contextmanager
 def zero_offset_kept() -> Iterator[None]:
-    """Within the block, an offset of zero has no name, like every other offset."""
+    """Within the block, the driver decodes a zero offset as an offset, not as the zone UTC."""
     before = pytz.FixedOffset
     pytz.FixedOffset = _fixed_offset
     try:

@@ -5,8 +5,8 @@ A pickle names each class by its module, and the first releases had the top-leve
 
 * The database's own processes call ``use_released_names``. Ray pickles the arguments of actor calls
   and imports an actor's class by name, and a rolling upgrade has servers of two versions that call
-  one another. So what travels between them keeps its first name (``BETWEEN_SERVERS``), in whichever
-  file it is. No process of a user calls that function.
+  one another. So the classes that they exchange keep their original module names in pickles
+  (``BETWEEN_SERVERS``), wherever they are defined now. A user's process never calls that function.
 * All other old names are modules in ``rayft/former/``. ``loads`` reads stored functions with them,
   even if the user has a package of the same name.
 
@@ -26,7 +26,7 @@ from typing import Any
 
 __all__ = ["BETWEEN_SERVERS", "loads", "use_released_names"]
 
-# Module in pickles -> class or function -> module that has it now.
+# Maps the module name in pickles to {class name: the module that defines the class now}.
 BETWEEN_SERVERS = {
     "actors.transport": {"Introduction": "rayft.actors.database.rpc.introduction"},
     "actors.rpc.bridge": {"RemoteActor": "rayft.actors.database.rpc.bridge"},

@@ -29,7 +29,7 @@ def adopt_orphans() -> None:
 
 
 def refuse_huge_pages() -> None:
-    """Get no transparent huge pages from now on, whoever asks for them."""
+    """Disable transparent huge pages for this process, even where a library requests them."""
     if _PRCTL is not None:
         _PRCTL(_PR_SET_THP_DISABLE, *map(ctypes.c_ulong, (1, 0, 0, 0)))
 

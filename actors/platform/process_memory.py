@@ -1,4 +1,4 @@
-"""The memory of this process and of its machine: how much there is, and how to give some back.
+"""Measures process and machine memory, tunes the allocator, and releases freed memory.
 
 A server has one allocator for Python's objects, which the command chooses before the start
 (``PYTHONMALLOC``). Python's own is the fastest, but it returns a block of a MiB only when all
@@ -54,7 +54,7 @@ _CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")
 
 
 class ProcessMemory:
-    """The memory of a process that is not measured, as in the simulator: it never runs short."""
+    """The interface for measuring memory. This base class, for the simulator, reports no usage."""
 
     machine_bytes = 1 << 50  # the memory that all processes of the host or container share
     empty_bytes = 0  # the process's memory before it loaded data
@@ -73,7 +73,7 @@ class ProcessMemory:
 
 
 class MeasuredMemory(ProcessMemory):
-    """The memory of a user's process, whose settings are left alone. Thread-safe."""
+    """Measures the memory of a user's process, without changing its settings. Thread-safe."""
 
     has_program = True
 
@@ -99,7 +99,7 @@ class MeasuredMemory(ProcessMemory):
 
 
 class RealMemory(MeasuredMemory):
-    """The memory of a process that is the database's own. Thread-safe."""
+    """Measures a database process's memory, and tunes its allocator and GC. Thread-safe."""
 
     has_program = False
 

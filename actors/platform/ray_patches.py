@@ -58,17 +58,17 @@ def _ray_version() -> tuple[int, ...]:
 
 
 def is_patched() -> bool:
-    """Whether the functions of this module change anything."""
+    """Whether the patches apply: Ray's version is a tested one, and they are not disabled."""
     return os.environ.get("RAYFT_PATCH_RAY") != "0" and OLDEST_RAY <= _ray_version() <= NEWEST_RAY
 
 
 def can_fork_workers() -> bool:
-    """Whether workers are forks. On macOS, libraries in use may not survive a fork."""
+    """Whether Ray's workers can be forked. On macOS, loaded libraries may not survive a fork."""
     return is_patched() and sys.platform == "linux" and _ray_version() >= RAY_THAT_FORKS
 
 
 def patch_nodes(*, alone: bool = False) -> None:
-    """Give the Ray nodes that this process starts from now on no dashboard, and forked workers.
+    """Patch Ray so that nodes started from now on have no dashboard, and fork their workers.
 
     ``--include-dashboard=false`` disables only the web pages. Ray would still start a dashboard
     process on the head, and on each host an agent that polls all processes every few seconds.
@@ -119,7 +119,8 @@ def reread_environment() -> None:
 def stop_listening_to_head() -> None:
     """Let the thread that listens for the head's messages end when its connection breaks.
 
-    Nobody here reads them, and while the head is away the thread keeps a whole processor busy.
+    Rayft does not use those messages, and while the head is unreachable the thread keeps a whole
+    processor busy.
     """
     if is_patched():
         from ray._private import worker
@@ -130,7 +131,10 @@ def stop_listening_to_head() -> None:
 def with_quiet_agent(
     command: list[str], forks: ForkServer | None, *, alone: bool = False
 ) -> list[str]:
-    """Replace the agents and workers in a node's command. Other commands stay unchanged."""
+    """Rewrite a raylet's command line to use stand-in agents and forked workers.
+
+    Any other command is returned unchanged.
+    """
     found = {
         name: word.removeprefix(name)
         for word in command

@@ -40,7 +40,7 @@ def exclude_other_names(descriptor: int, name: str) -> bool:
 
 
 def punch_hole(descriptor: int, offset: int, size: int) -> None:
-    """Make some bytes of a file zeros, and free the whole pages among them."""
+    """Zero ``size`` bytes of a file from ``offset``, and deallocate the whole pages among them."""
     fallocate = ctypes.CDLL(None, use_errno=True).fallocate
     if fallocate(descriptor, _KEEP_SIZE | _PUNCH_HOLE, *map(ctypes.c_int64, (offset, size))):
         raise OSError(code := ctypes.get_errno(), os.strerror(code))

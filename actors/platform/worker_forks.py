@@ -6,7 +6,8 @@ database, and a host starts two of them for each server. Forks take milliseconds
 As a program, this module is that process, the fork server. It is started before the node, and
 imports while Ray starts. Ray runs a command for each worker (``worker_start.py`` here), which hands
 its arguments, environment and open files to the fork server.
-Once another version has been installed, workers start by themselves, and import that.
+After an upgrade has changed the imported files, workers are no longer forked. They start normally,
+and import the new version.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ FILES_MAX = 1024
 
 
 class ForkServer:
-    """Starts the fork server with these modules. It ends when this process has ended."""
+    """Starts the fork server, which preloads ``modules`` and exits after this process does."""
 
     def __init__(self, modules: Sequence[str]) -> None:
         self._path = ""
@@ -93,7 +94,7 @@ class _Forks:
     """Takes requests for Ray workers, and forks a process for each."""
 
     def __init__(self, listener: socket.socket, modules: Sequence[str]) -> None:
-        """Imports what workers need. Requests wait meanwhile."""
+        """Import the modules that workers need. Requests queue on the socket meanwhile."""
         self._listener = listener
         gc.disable()  # the collector would repeatedly scan the growing heap, and free little
         for module in modules:
@@ -156,7 +157,7 @@ def _receive(connection: socket.socket) -> tuple[dict[str, Any], list[int]]:
     The request is JSON up to the end of the stream. The descriptors arrive with its first bytes.
 
     Raises:
-        ValueError: it is none.
+        ValueError: the data is not a valid request.
     """
     data, ancillary, _, _ = connection.recvmsg(65536, socket.CMSG_SPACE(STANDARD_FILES * 4))
     files = array.array("i")

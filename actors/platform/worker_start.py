@@ -1,4 +1,4 @@
-"""The command that Ray runs for each worker: has it forked off the node's fork server.
+"""The program that Ray runs to start a worker. It asks the node's fork server for a fork.
 
 The arguments are the fork server's socket, Ray's worker setup program, and that program's
 arguments. Ray's program runs as usual if the worker needs a ``runtime_env``, if the fork server
