@@ -1,4 +1,4 @@
-"""``rayft servers``, ``add-server`` and their like: statements about a running cluster.
+"""The cluster administration commands: ``rayft servers``, ``add-server``, ``status`` and others.
 
 Each connects over Bolt to any one server (``--address``), sends one statement of
 ``administration.py`` and prints the answer. Exit status: 0 done; 1 certainly not done, or not
@@ -68,7 +68,7 @@ __all__ = [
 ]
 
 POLL_SECONDS = 0.5
-GROUPS_AT_ONCE = 4  # each takes a connection
+GROUPS_AT_ONCE = 4  # the groups that are queried in parallel, each on its own connection
 LOOKS_FOR_LEADER = 4  # retries, in case an election is in progress
 MEETING_SECONDS = 20.0
 _DATABASES = (
@@ -159,7 +159,7 @@ def _status(as_json: bool, watch: float | None, address: str) -> None:
 
 
 def _statuses_by(ask: StatementSender) -> dict[int, ClusterStatus]:
-    """The status of each group."""
+    """Fetch the status of each Raft group, keyed by group number."""
     try:
         groups = _groups_after_elections(ask)
     except NotNow:  # no server answers
@@ -378,7 +378,7 @@ def _restart(server_id: int | None, rolling: bool, timeout: float, address: str)
 
 
 class _Running:
-    """A ``ClusterPort`` over Bolt, which copes with the restart of the server it asks."""
+    """A ``ClusterPort`` over Bolt. It tolerates a restart of the server that it is connected to."""
 
     def __init__(self, address: str) -> None:
         self._address = address
@@ -401,7 +401,8 @@ class _Running:
         return rows
 
     def restart(self, server_id: int) -> None:
-        # The server that we ask may connect to a restarted server a moment later than the leader.
+        # Retry for a while: the server that we contact may reconnect to a restarted peer slightly
+        # later than the leader does.
         deadline = time.monotonic() + MEETING_SECONDS
         with _asking(self._address, self._groups.get(server_id, FIRST_GROUP)) as ask:
             while True:
@@ -430,7 +431,10 @@ transfer_leadership = partial(_run, "transfer-leadership")
 
 
 class StatementSender(Protocol):
-    """Sends a statement to a group, or with None to the home database, and returns its rows."""
+    """A function that runs a statement and returns its rows.
+
+    ``group`` selects a Raft group. With None, the statement runs in the home database.
+    """
 
     def __call__(
         self, statement: ServerAction | str, *, group: int | None = ...
@@ -466,7 +470,7 @@ def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[StatementSender]
 
 
 def _is_valid(text: str) -> bool:
-    """Whether servers of this version can read a statement."""
+    """Whether this release's parser accepts a statement."""
     try:
         parse_server_action(text)
     except CypherSyntaxError:
@@ -488,7 +492,8 @@ def _groups(ask: StatementSender) -> list[dict[str, Any]]:
     """The rows of SHOW GROUPS; none if the cluster has one group."""
     columns = "group", "servers", "leader", "status"
     try:
-        # A gateway of any release answers this one by itself, also while no server leads.
+        # Probe for group support first. A gateway of any release answers this statement locally,
+        # even without a leader.
         ask("SHOW DATABASE system YIELD group")
         rows = ask(f"SHOW GROUPS YIELD {', '.join(columns)}")
     except Failed as error:

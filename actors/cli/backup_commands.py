@@ -262,7 +262,7 @@ def _while_absent(location: Location, name: str, rows: Iterable[bytes]) -> Itera
 
 
 def _note_omissions(location: Location, name: str) -> None:
-    """Say what a backup leaves out."""
+    """Print a note on what the backup does not contain, such as users or branches."""
     # This note is optional, and the backup has already been checked.
     with suppress(BackupRefused), damage_refused(name):
         manifest = outline_of(location, name).manifest
@@ -305,7 +305,7 @@ def _verify(target: str) -> None:
 
 
 def _verify_log(location: Location, names: Sequence[str], group: int, prefix: str) -> list[str]:
-    """Say which moments of a group can be restored, and return the damage in its log."""
+    """Print a group's restorable time ranges, and return messages about damage in its log."""
     folder = with_log_of(location, group)
     logs = log_heads(folder)
     damage = list(logs.unreadable.values())
@@ -695,7 +695,7 @@ def _restore_group(
 
 @contextmanager
 def _restoring(address: str) -> Iterator[tuple[Run, ShowProgress]]:
-    """A function that runs the statements of a restore, and a progress bar."""
+    """Connect for a restore. Yields a function that runs statements, and a progress callback."""
     address = served(address, writes=True)
     with connected(address) as driver, _bar() as show:
 

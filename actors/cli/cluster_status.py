@@ -1,6 +1,6 @@
-"""What ``rayft status`` says of a cluster: who leads, who is behind, and who may be stopped.
+"""Computes the report of ``rayft status``: the leader, lagging servers, and fault tolerance.
 
-A pure function of what the cluster answered: SHOW SERVERS, SHOW STORAGE INFO and others.
+This is a pure function of the results of SHOW SERVERS, SHOW STORAGE INFO and other statements.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class ServerStatus:
     memory_limit_mib: int | None
     disk_mib: int | None
     clients: int | None  # Bolt connections
-    waiting: int | None  # statements that wait for their turn
+    waiting: int | None  # queued queries and writes
     readers: int | None  # reader processes that take reads
     may_be_stopped: bool  # a majority remains without this server
     bolt_address: str
@@ -56,7 +56,7 @@ class ServerStatus:
 
 @dataclass(frozen=True, slots=True)
 class DatabasesStatus:
-    """How many databases the user may see, and those of them that take no writes."""
+    """The number of databases that the user can see, and the stopped and read-only ones."""
 
     count: int
     stopped: tuple[str, ...]
@@ -93,7 +93,7 @@ class ClusterStatus:
 
     @property
     def summary(self) -> str:
-        """In words: who leads, whether anybody is behind, and what may be stopped now."""
+        """Describe the leader, any lagging servers, and how many servers can be stopped safely."""
         if self.leader is None:
             return self.state()
         fragile = "If a server that is up to date stops, nothing can be written."

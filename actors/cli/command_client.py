@@ -1,4 +1,4 @@
-"""How the commands about a running cluster reach it: over Bolt, as its clients do.
+"""Connects CLI commands to a running cluster over Bolt.
 
 All of them take the same flags and environment variables (``client/cluster_address.py``).
 
@@ -261,7 +261,7 @@ def driver_with(address: str, login: tuple[str, str] | None) -> neo4j.Driver:
 
 
 def note_other_databases(driver: neo4j.Driver, done: str, flag: str) -> None:
-    """Print a note on the databases that a command skips by using only the home database."""
+    """Warn that a command covers only the home database, and list the databases that it skips."""
     shown = "SHOW DATABASES YIELD name, home WHERE name <> 'system' RETURN DISTINCT name, home"
     try:
         with driver.session(database="system", default_access_mode=neo4j.READ_ACCESS) as session:

@@ -39,7 +39,8 @@ if TYPE_CHECKING:
 __all__ = ["main"]
 
 FIRST_LEADER_SECONDS = 30.0
-NOTICE_SECONDS_MAX = 10.0  # the wait for the notice on administrators, once a server leads
+# How long to wait, once there is a leader, for the gateway's notice about administrator accounts.
+NOTICE_SECONDS_MAX = 10.0
 FAILURE_STATUS = 1
 HEAD_POLL_SECONDS = 1.0
 START_END_SECONDS_MAX = 5.0
@@ -203,7 +204,7 @@ _ANEW = (End.RENEWAL, End.RAY_NODE_DIED, End.CUT_OFF)
 class Shutdown:
     """The flags by which signal handlers ask this command to stop."""
 
-    # Also set when a stop is requested.
+    # Set by a stop signal, or by the supervisor when the command must restart.
     stopped: threading.Event = field(default_factory=threading.Event)
     settled: threading.Event = field(default_factory=threading.Event)  # set when startup is over
     ended_early: bool = False  # a stop signal arrived during startup
@@ -227,7 +228,8 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
     for server_id in plan.removed:
         report(f"server {server_id} was removed from the cluster, so it is not started")
     report("starting " + _how_many(plan) + " ...")
-    # Ray prints a paragraph about each process that dies; the supervisor says it in a line.
+    # Discard Ray's output. It prints a paragraph for each process that dies, which the supervisor
+    # reports in one line.
     sys.stdout = open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115
     try:
         if plan.mode == "one":
@@ -403,7 +405,7 @@ def _how_many(plan: LaunchPlan) -> str:
 
 
 def _inspect_directories(plan: LaunchPlan) -> None:
-    """Refuse wrong directories before anything is started (those on this host)."""
+    """Refuse to start a server that was removed from its cluster, unless its host is Ray's head."""
     if plan.mode != "one":  # a local cluster's directories were already read to make the plan
         return
     from rayft.actors.database.storage.data_directory import removed_text

@@ -65,7 +65,10 @@ def _text(error: Exception) -> str:
 
 
 def _ping_group(address: str, database: str | None) -> int:
-    """Print the times of the group that has ``database``, and return how many servers failed."""
+    """Print the latencies of each server in the group of ``database``.
+
+    Returns the failure count.
+    """
     servers = _members(address, database)
     scheme, separator, _ = address.rpartition("://")
     click.echo(f"{'id':>4}  {'role':<9} {'write_ms':>9} {'read_ms':>9}  bolt_address")
@@ -83,7 +86,7 @@ def _ping_group(address: str, database: str | None) -> int:
 
 
 def _members(address: str, database: str | None) -> list[neo4j.Record]:
-    """The rows of SHOW SERVERS, once a new leader knows all gateways' addresses."""
+    """Return the members' rows of SHOW SERVERS, after waiting briefly for their Bolt addresses."""
     deadline = time.monotonic() + GATEWAYS_SECONDS_MAX
     with connected(address) as driver, driver.session(database=database) as session:
         while True:
@@ -119,7 +122,7 @@ def _median(work: Callable[[], None]) -> float:
 
 
 def _write(session: neo4j.Session) -> None:
-    """Put an entry into the log, by asking for the outcome of an unused key."""
+    """Cause a write to the Raft log, by querying the outcome of an unused idempotency key."""
     query = neo4j.Query("SHOW TRANSACTION OUTCOME $id", timeout=SECONDS_MAX)
     session.run(query, id=f"ping-{uuid4().hex}").consume()
 

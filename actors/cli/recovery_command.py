@@ -1,7 +1,8 @@
-"""``rayft recover``: the operator's way out when the majority of a cluster is lost for good.
+"""``rayft recover``: recovers a cluster that has permanently lost a majority of its servers.
 
-It works on one directory, offline: it shows what is there, says what may be lost, and does nothing
-before the cluster's id has been typed. Exit status: 0 done; 1 not done; 2 called wrongly.
+The command works offline on one data directory. It shows the directory's state, explains what may
+be lost, and changes nothing until the operator types the cluster's id. Exit status: 0 done; 1 not
+done; 2 called wrongly.
 """
 
 from __future__ import annotations

@@ -31,11 +31,11 @@ Row = Mapping[str, Any]
 
 
 class NotHealthy(Exception):
-    """A rolling restart stops because the cluster is unwell. The text says how far it got."""
+    """A rolling restart was aborted on an unhealthy cluster. The message says how far it got."""
 
 
 class ClusterPort(Protocol):
-    """The cluster as an operator reaches it."""
+    """The cluster operations that a rolling restart needs."""
 
     def rows(self) -> Sequence[Row] | None:
         """Return the rows of SHOW SERVERS, or None if the cluster does not answer.

@@ -13,7 +13,7 @@ from collections.abc import Callable
 
 __all__ = ["run_until_stopped"]
 
-# The least time that work has to clean up, before it is interrupted again.
+# The minimum time that interrupted work gets for its cleanup before the signal is repeated.
 REPEAT_SECONDS = 3.0
 _SIGNALS = (signal.SIGINT, signal.SIGTERM)
 

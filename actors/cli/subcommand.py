@@ -13,7 +13,7 @@ from rayft.actors.launch.help_page import program_name
 
 __all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
 
-COMMAND_NAMES = ("memgraph_ha", "rayft")  # pyproject.toml installs the command under both
+COMMAND_NAMES = ("memgraph_ha", "rayft")  # the two names that pyproject.toml installs
 # The command line that runs ``rayft`` as a subprocess. With -P, Python imports no modules from the
 # working directory.
 PROGRAM = (sys.executable, "-P", "-m", "rayft.actors.cli")
@@ -32,7 +32,7 @@ def run_subcommand(
 
     Args:
         name: how the command was called, for its help.
-        aborted: what to say after Ctrl-C, also at a question on the terminal.
+        aborted: the message to print after Ctrl-C, including at a prompt.
     """
     try:
         status = _run(command, name, arguments, aborted)

@@ -1,4 +1,4 @@
-"""Reads the flags of ``rayft`` about client connections.
+"""Declares and parses the flags of ``rayft`` for client connections.
 
 Where Memgraph has such a flag, it has the same name here.
 """

@@ -1,9 +1,9 @@
 """Chooses the port at which a server listens for servers and gateways of other hosts.
 
-By default it follows from the RPC port, as Redis Cluster's bus port does from Redis's, so that a
-firewall's rules can be written beforehand and several servers on one machine do not collide.
-Servers announce theirs when they are introduced. A host that must find the others without Ray's
-head asks at the ports that it has heard of (``PeerPorts``).
+By default, this *channel port* is derived from the RPC port, like the bus port of Redis Cluster. So
+firewall rules can be written in advance, and several servers on one machine do not collide. Each
+server announces its channel port to its peers. A host that must find its peers without Ray's head
+tries the ports that they announced earlier (``PeerPorts``).
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ class PeerPorts:
         self._chosen = chosen
         self._ports: dict[int, int] = {}  # by server id
         if file is not None:
-            # The file is only a hint.
+            # Ignore a missing or damaged file, since the ports are only hints.
             with suppress(OSError, ValueError, TypeError, AttributeError):
                 self._ports = {int(k): int(v) for k, v in json.loads(file.read_bytes()).items()}
 
@@ -102,7 +102,7 @@ class PeerPorts:
         self._ports[server_id] = ports[-1]  # the endpoint for other hosts comes last
         if self._file is not None:
             new = self._file.with_suffix(".new")
-            with suppress(OSError):  # a full disk must not keep servers from meeting
+            with suppress(OSError):  # a full disk must not prevent peer discovery
                 with new.open("w", encoding="utf-8") as output:
                     json.dump(self._ports, output)
                     output.flush()

@@ -1,8 +1,9 @@
-"""A server or gateway that the command has started, and how the command tells that it has ended.
+"""``Child``: a supervised server or gateway, and the detection of its exit.
 
-A call that watches the child fails when its process dies, but also when only the connection breaks,
-as during a long pause. The child would then still hold the directory and the port that its
-replacement needs. So a child is replaced only once its process is gone.
+The supervisor keeps a long-running ``watch`` call open to each child. That call fails when the
+child's process dies, but also when only the connection breaks, as during a long pause. The child
+would then still hold the directory and the port that its replacement needs. So a child is replaced
+only once its process is gone.
 """
 
 from __future__ import annotations
@@ -47,9 +48,10 @@ class Child:
     introduction: Introduction
     process: psutil.Process | None = None
     born_at: float = field(default_factory=time.monotonic)
-    watch: Any = None  # a call that ends with the child; None while the child is unreachable
+    # A pending Ray call that ends when the child does; None while the child is unreachable.
+    watch: Any = None
     restart: Any = None  # for a server: the call that returns when a restart is requested
-    _probe: Any = None  # for a gateway: a call that its event loop answers
+    _probe: Any = None  # for a gateway: the pending liveness probe of its event loop
     _probed_at: float = 0.0
     missed_probes: int = 0
 
@@ -66,7 +68,7 @@ class Child:
         self.watch = handle.watch.remote()
 
     def verdict(self, seconds: float) -> dict[str, str] | None:
-        """Why the child has ended permanently; None if it runs, or has died."""
+        """Return the child's reason for stopping permanently; None if it runs or has crashed."""
         with suppress(RayError):
             verdict: dict[str, str] | None = self.watch and ray.get(self.watch, timeout=seconds)
             return verdict
@@ -111,7 +113,10 @@ class Child:
         return self.missed_probes * PROBE_SECONDS >= limits.STALL_SECONDS_MAX
 
     def kill(self) -> None:
-        """End a process of this host, even if it is paused or Ray's head is away."""
+        """Kill the child's process if it is local.
+
+        This works even if Ray's head is down or the process is paused.
+        """
         with suppress(psutil.Error):
             if self.process is not None:
                 self.process.kill()

@@ -1,9 +1,9 @@
-"""Servers and gateways that other commands have started, on other hosts.
+"""Discovers the servers and gateways that other ``rayft`` commands run on other hosts.
 
-Ray knows the names of all actors of its cluster, ``kind-server_id-...``. A host that runs a Ray of
-its own, because Ray's head was away, is asked at the port where its server listens for other hosts
-(``actors/database/rpc/bridge.py``). Both searches run at the start and from time to time; nothing
-on the path of a query depends on it.
+Actors in the same Ray cluster are found by their names, ``kind-server_id-...``. A host may run a
+separate Ray, because Ray's head was down when it started. Such a host is contacted at its server's
+channel port (``actors/database/rpc/bridge.py``). Both searches run at startup and then
+periodically; queries do not depend on them.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ class Discovery:
 
     Args:
         ours: returns the servers and gateways that this command currently runs.
-        report: takes a line for the operator.
+        report: prints a line for the operator.
         endpoint: where this command's server listens for other hosts; "" if all are on one machine.
         ports: the ports at which the servers of other hosts listen.
     """
@@ -88,7 +88,7 @@ class Discovery:
             self._find_apart(members)
 
     def _find_apart(self, members: Mapping[int, str]) -> None:
-        """Ask the hosts of the servers that Ray does not know, in parallel."""
+        """Find the servers outside our Ray cluster, by probing their channel ports in parallel."""
         with self._lock:
             there = {one.server_id for one in self._known.values() if one.kind == "server"}
         there |= {introduction.server_id for introduction in self._ours()}

@@ -1,4 +1,4 @@
-"""Three servers for one Python program: what ``rayft.connect(directory=...)`` starts.
+"""The embedded three-server cluster that ``rayft.connect(directory=...)`` starts.
 
 The servers are run by the ``rayft`` command in a child process. It has its own Ray instance, so any
 Ray of the program is not affected. The child exits when the program ends, for whatever reason
@@ -35,7 +35,7 @@ _KEPT = ("RAY_TMPDIR", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_PATH")
 
 
 class EmbeddedDatabase:
-    """A running database; programs of this user find it by its ``name`` (``local_sockets.py``).
+    """Starts and stops an embedded cluster. Clients find it by ``name`` (``local_sockets.py``).
 
     Raises:
         ConfigurationError: the port or the directory cannot be used; nothing was started.

@@ -88,7 +88,7 @@ def read_number(flag: str, text: str, highest: int, lowest: int = 1) -> int:
 
 
 def read_path(_flag: str, text: str) -> str:
-    """An absolute path; empty for none."""
+    """Convert a flag's value to an absolute path. An empty value stays empty."""
     return os.path.abspath(os.path.expanduser(text)) if text else ""
 
 
@@ -100,7 +100,7 @@ def read_file(flag: str, text: str) -> Path:
 
 
 def read_directory(flag: str, text: str) -> Path:
-    """An absolute path. Raises ``ConfigurationError`` for an empty name."""
+    """Convert a flag's value to an absolute path. Raises ``ConfigurationError`` if it is empty."""
     if not text:
         refuse_flag(flag, "the name of the directory is empty", "name a directory")
     return Path(os.path.abspath(os.path.expanduser(text)))

@@ -1,4 +1,4 @@
-"""Unregisters this host's earlier Ray nodes, which Ray's head still takes for alive.
+"""Unregisters this host's earlier Ray nodes, which Ray's head still considers alive.
 
 The head never times nodes out (``ray_node.py``), so it still lists the node of a host that lost
 power. A restarting head sends each listed node, by address, the actors that it should keep. A
@@ -22,7 +22,7 @@ SECONDS_MAX = 10.0
 
 
 def sign_off_former_nodes(head: str, host: str, port: int) -> None:
-    """Tell the head, ``address:port``, that no node listens on ``host``:``port`` any more.
+    """Unregister any Ray node at ``host``:``port`` from the Ray head at the address ``head``.
 
     To be called before a node starts there.
 

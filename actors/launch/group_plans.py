@@ -29,7 +29,8 @@ def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
             directory=group_directory(first.directory, group.number),
             address=first.address or catalog.addresses[host],
             channel_port=first.channel_port and _port(first.channel_port, group.number),
-            # Founders that have lost their directories must not begin a second log.
+            # Once the group has started, even its founders only join. A founder that has lost its
+            # directory must not bootstrap a second log.
             joins=group.started or host not in group.founders,
             founders=group.founders,
             preferred_leaders=group.servers[:1],

@@ -21,9 +21,9 @@ class HeadWatch:
     """Probes Ray's head, and knows for how long it has been silent.
 
     Args:
-        answers: whether the head answers now; it may take a second.
-        stopped: ends all waiting here.
-        clock: seconds that never go back.
+        answers: probes the head once, which may take a second.
+        stopped: when set, ends the probing and any wait.
+        clock: a monotonic clock, in seconds.
     """
 
     def __init__(
@@ -47,7 +47,7 @@ class HeadWatch:
         return self._silent_since is None
 
     def answers_within(self, seconds: float) -> bool:
-        """Whether the head answers before its silence exceeds ``seconds``."""
+        """Wait for the head to answer. Returns False once it has been silent for ``seconds``."""
         while not self._stopped.is_set():
             silence = self.look()
             if not silence:
@@ -58,7 +58,9 @@ class HeadWatch:
         return False
 
     def look(self) -> float:
-        """For how many seconds the head has been silent; 0 if it answers."""
+        """Probe the head, and return the seconds for which it has been silent, or 0 if it
+        answers.
+        """
         asked_at = self._clock()
         if self._answers():
             self._silent_since = None

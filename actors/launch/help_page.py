@@ -39,7 +39,8 @@ COMMANDS = {
         "recover": "Recover from one server after the permanent loss of a majority",
     },
 }
-# A flag belongs to the first subject that matches the beginning of its name.
+# Maps each help section to a pattern of flag name prefixes. A flag is listed in the first section
+# that matches.
 _SUBJECTS = {
     "General flags": "port|durability|servers|check_only|version|help",
     "Flags for the cluster": "server_id|coordination|raft|join|channel|preferred|transport",

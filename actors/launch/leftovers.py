@@ -1,4 +1,4 @@
-"""Processes that a command has started, and that would outlive it.
+"""Kills the descendant processes that would otherwise outlive the command.
 
 Ray's processes end when their node does, but one that is just starting may wait for the node for
 ever. On Linux the command becomes the parent of such orphans (``adopt_orphans``), and ends them
@@ -20,7 +20,7 @@ ROUNDS_MAX = 10
 
 
 def end_descendants() -> None:
-    """Kill all processes that this one has started, and theirs. To be called last."""
+    """Kill all descendants of this process. Call this as the last step before exiting."""
     # Shorten the GIL's switch interval. Otherwise, while another thread computes, this thread would
     # wait 5 ms after each of the thousands of file operations below.
     sys.setswitchinterval(1e-5)

@@ -23,7 +23,8 @@ with ``--join``. The file then needs to list only that server and the first one,
 head.
 
 A cluster of ``rayft.open``, or of ``--servers`` other than three, begins with server 1 alone, whose
-directory records that. All others join it: two empty founders would elect a leader of their own.
+directory records that. All other servers join that cluster. If they were founders, two of them with
+empty logs could elect their own leader.
 """
 
 from __future__ import annotations
@@ -166,9 +167,9 @@ class LaunchPlan:
     """Everything that is decided before anything is started."""
 
     mode: Mode
-    coordination: Coordination  # the whole cluster, by id
+    coordination: Coordination  # all servers of the cluster, in id order
     raft: RaftConfig
-    servers: tuple[ServerPlan, ...]  # the servers that this command starts, by id
+    servers: tuple[ServerPlan, ...]  # the servers that this command starts, in id order
     bolt_address: str  # where Bolt listens on each host
     warnings: tuple[str, ...]  # to be shown to whoever started the command
     port: int = 7687  # as in LaunchOptions
@@ -531,7 +532,7 @@ def _begins_alone(options: LaunchOptions) -> bool:
 def _new_servers(
     present: Sequence[ServerPlan], removed: Sequence[int], options: LaunchOptions
 ) -> tuple[ServerPlan, ...]:
-    """The servers that ``--servers`` asks for beyond the present ones, with unused ids."""
+    """Plan the additional servers that are needed to reach ``--servers``. They get unused ids."""
     missing = (options.servers or len(present)) - len(present)
     if missing < 0:
         message = f"the cluster in {options.durability_directory} has {len(present)} servers"

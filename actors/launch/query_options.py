@@ -1,4 +1,4 @@
-"""Reads the flags of ``rayft`` that say what queries may do.
+"""Declares and parses the flags of ``rayft`` for query limits and behaviour.
 
 These flags should be the same for every server of a cluster, or a query works on one leader and not
 on the next; this is not checked, since each server is configured by its own operator.

@@ -5,10 +5,10 @@ Everything that starts, joins or stops Ray is here, with the settings that a dat
 * it must be *patient*: a node that cannot reach Ray's head for a while must not kill the servers on
   it (Ray's defaults do, after 60 s);
 * the head's tables must survive the head, so that it can come back (``gcs_storage``);
-* no dashboard, a small object store, no memory monitor that shoots servers.
+* no dashboard, a small object store, no memory monitor that kills servers.
 
-Ray replaces 127.0.0.1 by the machine's outward address when it starts. An embedded instance is
-told not to; nodes of a cluster on loopback addresses use 127.0.0.2, which Ray leaves alone.
+Ray replaces 127.0.0.1 by the machine's outward address when it starts. That is switched off for an
+embedded instance; nodes of a cluster on loopback addresses use 127.0.0.2, which Ray leaves alone.
 """
 
 from __future__ import annotations
@@ -161,7 +161,7 @@ def _init_embedded(servers: int) -> None:
 
 
 def connect_ray(address: str | None = None, **options: Any) -> None:
-    """Join a Ray cluster that is there: ``address`` host:port, or the one Ray finds by itself.
+    """Join an existing Ray cluster at ``address`` (host:port), or else the one that Ray detects.
 
     Raises:
         RayftError: there is none, or it cannot be joined.
@@ -223,10 +223,10 @@ def this_node() -> str:
 
 
 def node_of_host(host: str) -> str:
-    """Id of the living Ray node with an address.
+    """Return the id of the live Ray node on ``host``.
 
     Raises:
-        RayftError: there is none; it names the host and those that are there.
+        RayftError: there is none; the message lists the hosts that have nodes.
     """
     import ray
 
@@ -266,7 +266,7 @@ class RayNode:
         Ray's startup times out after 30 s, which a busy host may exceed, so the start is retried.
 
         Raises:
-            RayftError: it ended instead of starting; the message has Ray's last words.
+            RayftError: the node did not start; the message includes the end of Ray's output.
         """
         for _ in range(NODE_START_TRIES - 1):
             try:
@@ -346,7 +346,7 @@ class RayNode:
 
     @property
     def alive(self) -> bool:
-        """Whether all of the node's own processes run: Ray ends the others when one is gone."""
+        """Whether the node runs. Ray stops the whole node if one of its processes dies."""
         return self.process.poll() is None
 
     def stop(self, *, politely: bool = True) -> None:

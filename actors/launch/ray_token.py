@@ -1,10 +1,10 @@
-"""Ray's token: whoever shows it at Ray's ports can run programs on this host.
+"""Manages Ray's authentication token. Anyone who has it can run code through Ray's ports.
 
-Ray reads it from ``~/.ray/auth_token``. That file is not the database's alone: ``ray up``
-overwrites it with the token of the machine on which it is run. So each host keeps the cluster's
-token beside its data (``auth_token`` in the durability directory) from the first time that it was
-part of the cluster, and starts Ray with that one. Its processes get it in their environment: what a
-running node starts later must not depend on a file that has been replaced.
+Ray reads the token from ``~/.ray/auth_token``, but ``ray up`` overwrites that file with the token
+of the machine on which it is run. So when a host first joins the cluster, it saves the cluster's
+token beside its data (``auth_token`` in the durability directory), and starts Ray with that copy
+from then on. The token is passed in the environment, so that processes which start later are not
+affected if the file is replaced.
 
 The operator's settings (RAY_AUTH_MODE, RAY_AUTH_TOKEN, RAY_AUTH_TOKEN_PATH) take precedence.
 """
@@ -19,7 +19,7 @@ from rayft.actors.base.errors import RayftError
 
 __all__ = ["NAME", "choose_token", "choose_token_for_embedded", "keep_token", "put_token_back"]
 
-#: In the durability directory.
+# The name of the token's file in the durability directory.
 NAME = "auth_token"
 _MODE, _TOKEN, _TOKEN_PATH = "RAY_AUTH_MODE", "RAY_AUTH_TOKEN", "RAY_AUTH_TOKEN_PATH"
 
@@ -64,8 +64,8 @@ def keep_token(directory: Path) -> None:
 def put_token_back(directory: Path) -> bool:
     """Restore the cluster's token in ``~/.ray/auth_token`` if it has been replaced.
 
-    Programs on this host and ``rayft start-workers`` read it there. What was there stays in
-    ``auth_token.replaced``.
+    Programs on this host and ``rayft start-workers`` read it there. The file's previous contents
+    are kept in ``auth_token.replaced``.
     """
     kept, home = _read(directory / NAME), _home_file()
     found = _read(home)

@@ -83,7 +83,8 @@ FURTHER_SECONDS_MAX = 20.0
 BACKOFF_SECONDS = (0.0, 0.5, 1.0, 2.0, 5.0)
 # A server that has run for this time counts as stable, which resets the backoff.
 STABLE_UPTIME_SECONDS = 3.0
-# The interval for polling the leader and the requests of ADD SERVER. Each poll is a call or two.
+# The interval for polling the current leader and pending ADD SERVER requests. Each poll takes one
+# or two Ray calls.
 LEADER_SECONDS = 1.0
 # How long Ray's head may be silent, after a local server or gateway has died, before this command
 # restarts without it.
@@ -109,10 +110,10 @@ class Supervisor:
     Args:
         plan: what to start.
         nodes: Ray node id for each server id.
-        report: takes a line for the operator.
+        report: prints a line for the operator.
         local: whether the servers run on this host (then they end when this process does).
-        ground: whether this host's Ray node is running.
-        head: watches Ray's head, without which no actor can be made, if that is on another host.
+        ground: returns whether this host's Ray node is running.
+        head: monitors Ray's head if it is on another host. Actors cannot start without the head.
     """
 
     def __init__(
@@ -151,7 +152,8 @@ class Supervisor:
         self._search = plan.mode == "one"
         # The number of cluster members, as far as it is known.
         self._members = len(plan.coordination.founders)
-        self._said: set[str] = set()  # refusals that the operator has been told of
+        # The messages about refused servers that were already reported.
+        self._said: set[str] = set()
         # Whether ``report_notice`` is done. Without authentication, it has nothing to report.
         self._noticed = not plan.bolt.authentication.enabled
         # Servers that are being started again, or that ADD SERVER asked for.
@@ -176,8 +178,9 @@ class Supervisor:
         """Start all servers and gateways of the plan and introduce them to one another.
 
         Raises:
-            RayftError: one cannot be started; all others are stopped again. That does not hold for
-                a minority of servers that refuse their directories, whose gateways serve the rest.
+            RayftError: a child cannot be started; all others are then stopped. If only a minority
+                of the servers reject their data directories, that is just a warning, and their
+                gateways route clients to the other servers.
         """
         makers = [(self._new_server, p) for p in self._plan.servers]
         makers += [(self._new_gateway, p) for p in self._plan.servers]
@@ -490,7 +493,9 @@ class Supervisor:
         return write_host_port(host, port + plan.bolt_port - self._plan.port)
 
     def _adopt(self, plan: ServerPlan, introduction: Introduction) -> None:
-        """Watch a new child, and make it and all others known to one another."""
+        """Start watching a new child, and exchange introductions between it and all known
+        actors.
+        """
         handle = introduction.handle
         with self._lock:
             tables = self._servers, self._further, self._gateways
@@ -623,7 +628,7 @@ class Supervisor:
                 wait = BACKOFF_SECONDS[-1]
 
     def _reaches_head(self, for_server: bool) -> bool:
-        """Whether Ray can make actors; if not, this command is to be restarted without it.
+        """Wait for Ray's head. If it stays down, request a restart without it, and return False.
 
         That restart stops everything on this host. So if only a gateway is missing, the head gets
         more time: clients can use another gateway meanwhile.

@@ -30,8 +30,8 @@ def worker_addresses(config: Mapping[str, Any], report: Callable[[str], None]) -
     """The internal addresses of the workers in ``config`` (``min_workers`` of each type).
 
     Args:
-        config: what ``ray up`` leaves on the head.
-        report: takes a line for the operator.
+        config: the cluster configuration that ``ray up`` has copied to the head.
+        report: prints a line for the operator.
 
     Raises:
         RayftError: the provider refuses, or a machine does not start.
@@ -63,7 +63,7 @@ def _types(config: Mapping[str, Any]) -> list[str]:
 def _nodes(
     provider: Any, config: Mapping[str, Any], name: str, report: Callable[[str], None]
 ) -> list[str]:
-    """The provider's ids of all machines of a type; the missing ones are made."""
+    """Create any missing workers of the node type ``name``, and return the ids of all of them."""
     from ray.autoscaler import tags
     from ray.autoscaler._private.util import hash_launch_conf
 

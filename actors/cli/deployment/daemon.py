@@ -51,12 +51,13 @@ __all__ = ["DaemonFiles", "keep", "start", "stop"]
 START_SECONDS_MAX = 300.0
 # The time for a server to transfer leadership and finish its requests before it is killed.
 STOP_SECONDS_MAX = 45.0
-# ``ray stop`` kills the remaining processes after about 5 s.
+# The shorter stop timeout after ``ray stop``, which kills the remaining processes after about 5 s.
 STOP_WITHOUT_RAY_SECONDS = 2.0
 # The delays before successive restarts of a command that keeps exiting early.
 BACKOFF_SECONDS = (0.5, 1.0, 2.0, 5.0, 10.0)
 STABLE_UPTIME_SECONDS = 60.0
-# macOS does not tell a process that waits for signals of the end of its child.
+# The interval for polling the child process. On macOS, waiting for signals does not report a
+# child's exit.
 WAKE_SECONDS = 1.0
 POLL_SECONDS = 0.1
 _START_HELP = """\
@@ -78,7 +79,7 @@ Usage: rayft stop [--durability_directory DIRECTORY]
   Stop the server that "rayft start" started on this host. It does not
   start at boot any more.
 """
-NAME = b"ray::rayft"  # at most 15 characters, by which ``ray stop`` finds it
+NAME = b"ray::rayft"  # the process name (at most 15 characters). ``ray stop`` matches its prefix
 ENDED = "the server's command has ended"
 _HEARD = {signal.SIGTERM, signal.SIGINT, signal.SIGCHLD}
 
@@ -106,7 +107,7 @@ class DaemonFiles:
         return file
 
     def is_kept(self) -> bool:
-        """Whether a daemon lives."""
+        """Whether the daemon is running, judged by the lock on its record."""
         if not self.record.exists():
             return False
         file = self.lock()

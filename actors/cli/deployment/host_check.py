@@ -77,7 +77,7 @@ def start_flags(launch: Launch, file: str) -> dict[str, str]:
 
 
 def _here(path: Path, mounts: Mapping[str, str]) -> Path:
-    """The file on this machine that ``file_mounts`` brings to ``path`` on the hosts."""
+    """Map a path on the hosts back to its local source file, according to ``file_mounts``."""
     for remote, local in mounts.items():
         there = Path(os.path.expanduser(remote))
         if path == there or there in path.parents:

@@ -4,12 +4,12 @@
 runs the setup commands and then the start commands. This command does the same for each worker,
 over ssh, in parallel, with the configuration that ``ray up`` leaves on the head
 (``~/ray_bootstrap_config.yaml``); in a cloud, machines that are missing are made first
-(``cloud.py``). Ray's own autoscaler would do it behind the operator's back, after ``ray up`` has
-ended; and it restarts and drains hosts that it considers unhealthy, which is unsafe for a database.
+(``cloud.py``). Ray's own autoscaler would do this in the background, after ``ray up`` has ended;
+and it restarts and drains hosts that it considers unhealthy, which is unsafe for a database.
 
 The command is idempotent: a host that runs is left alone, and setup is skipped where neither the
 files nor the commands have changed. A host that cannot be reached, or must not be started
-(``host_facts.py``), keeps no other one from starting.
+(``host_facts.py``), does not prevent the others from starting.
 
 ``ray down`` runs ``ray stop`` on the head's host and nothing else. The daemon there notices
 (``daemon.py``) and has ``stop-workers`` run the same on the others.
@@ -351,7 +351,10 @@ def stop_workers_in_background(log: Path) -> None:
 
 @contextmanager
 def _one_at_a_time() -> Iterator[None]:
-    """Serialize starts and stops of the workers by a lock. ``ray down`` does not wait for it."""
+    """Hold a file lock, so that ``start-workers`` and ``stop-workers`` never overlap.
+
+    They could otherwise, because ``ray down`` returns without waiting for ``stop-workers``.
+    """
     with open(os.path.expanduser(LOCK), "w") as file:
         fcntl.flock(file, fcntl.LOCK_EX)
         yield

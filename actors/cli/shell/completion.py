@@ -1,7 +1,8 @@
 """Completes the schema's names, as well as functions, keywords and parameters.
 
-The character before the word decides: ``:`` wants a label or type, ``.`` a property, ``$`` a
-parameter, ``CALL`` a procedure, ``:use`` a database or branch, ``BRANCH`` a branch.
+The text before the word selects the candidates: labels or types after ``:``, properties after
+``.``, parameters after ``$``, procedures after ``CALL``, databases and branches after ``:use``, and
+branches after ``BRANCH``.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ _QUERIES: Final[Mapping[str, str]] = {
     "functions": "SHOW FUNCTIONS YIELD name",
     "procedures": "SHOW PROCEDURES YIELD name",
 }
-# These are asked of `system`, so that they are known when the shell's own database is gone.
+# These queries run in ``system``, so that they still work if the shell's current database is gone.
 _SYSTEM_QUERIES: Final[Mapping[str, str]] = {
     "databases": "SHOW DATABASES YIELD name RETURN DISTINCT name",
     "branches": "SHOW BRANCHES YIELD name",
@@ -100,7 +101,7 @@ def suggestions(
     if before == "$":
         return len(word), _beginning(word, sorted(parameters))
     if before in (":", "|", "&", "!"):
-        # In brackets a type is wanted, elsewhere a label.
+        # Complete a relationship type inside square brackets, and a label elsewhere.
         in_brackets = text.rfind("[") > max(text.rfind("]"), text.rfind("("))
         return len(word), _names(word, schema.types if in_brackets else schema.labels)
     _, dot, key = word.rpartition(".")

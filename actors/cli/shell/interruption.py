@@ -27,7 +27,7 @@ SHOW TRANSACTIONS YIELD transactionId, metaData WHERE metaData.shell = $shell RE
 
 
 class Interrupted(Exception):
-    """Ctrl-C came while rows arrived."""
+    """The user pressed Ctrl-C while the rows of a result were being read."""
 
 
 class Interruption:

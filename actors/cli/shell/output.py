@@ -1,6 +1,6 @@
-"""Results as text, row by row: a table, cypher-shell's plain form, CSV or JSON.
+"""The shell's output formats: a table, cypher-shell's plain format, CSV and JSON.
 
-Each format is a function that takes the columns and the rows as they arrive, and gives lines.
+Each format is a function that takes the column names and a stream of rows, and yields lines.
 """
 
 from __future__ import annotations

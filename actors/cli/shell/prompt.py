@@ -31,7 +31,7 @@ _HABITS: Final = {"exit": ":exit", "quit": ":exit", "bye": ":exit", "help": ":he
 
 
 def converse(session: ShellSession) -> None:
-    """Ask for statements and run them, until the person leaves."""
+    """Run the interactive prompt until the user exits."""
     names = _NameCompleter(session)
     prompt: PromptSession[str] = PromptSession(
         history=_history(),

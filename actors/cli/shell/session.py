@@ -90,16 +90,16 @@ class ShellSession:
 
     @property
     def in_transaction(self) -> bool:
-        """Whether ``:begin`` waits for its ``:commit``."""
+        """Whether a transaction is open, including one that has failed and was not yet ended."""
         return self._transaction is not None or self._spoilt
 
     def run(self, statement: ScriptStatement) -> None:
-        """Do what a statement or a command says, and print the result.
+        """Run a Cypher statement or a shell command, and print the result.
 
         Raises:
             Failed: it was not done; the message says why.
-            Unknown: it may have been done.
-            EndOfShell: that was asked for.
+            CommandOutcomeUnknown: it may have been done.
+            EndOfShell: the command was ``:exit`` or ``:quit``.
         """
         try:
             if statement.is_command:
@@ -346,7 +346,7 @@ def _database_switched_to(text: str) -> str:
 
 
 def _assignment(text: str) -> tuple[str, str]:
-    """The two sides of ``x => 1``, or of the older ``x: 1`` and ``x 1``."""
+    """Split ``x => 1``, or the older forms ``x: 1`` and ``x 1``, into name and expression."""
     if text.startswith("`"):
         name, _, rest = text[1:].partition("`")
     else:

@@ -511,7 +511,7 @@ def _create_all(cluster: Cluster, statements: Sequence[str]) -> int:
 
 
 def _finish(report: ImportReport) -> None:
-    """Print what became of the rows. Raises ``Exit`` if something was left out."""
+    """Print the import's report. Raises ``Exit`` with a failure status if anything was skipped."""
     for line in report.summary():
         click.echo(line)
     if problems := report.problems():
@@ -520,7 +520,7 @@ def _finish(report: ImportReport) -> None:
 
 
 def _clean(cluster: Cluster, undo: bool) -> None:
-    """Undo or forget the imports that were cut off."""
+    """Undo or forget the imports that were interrupted."""
     names = "; ".join(unfinished(cluster).values()) or "no import was interrupted"
     if not undo:
         forget_all(cluster)

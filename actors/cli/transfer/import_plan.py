@@ -108,5 +108,5 @@ def _ask(question: Question) -> Choice:
 
 
 def has_terminal() -> bool:
-    """Whether a person can be asked."""
+    """Whether stdin and stderr are terminals, so that the user can be prompted."""
     return sys.stdin.isatty() and sys.stderr.isatty()

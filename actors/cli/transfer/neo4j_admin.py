@@ -30,7 +30,8 @@ _SWITCHES: Final[dict[str, tuple[str, ...]]] = {
         (),
     ),
 }
-# Flags that take a value. Each maps to its name in ``rayft import``, if there is one.
+# Flags that take a value. Each maps to its name in ``rayft import``, to None if it is ignored, or
+# to "" if its value becomes a positional argument.
 _VALUED: Final = {
     "--input-encoding": "--encoding",
     "--bad-tolerance": "--bad-tolerance",
@@ -52,7 +53,10 @@ _QUOTED: Final = re.compile(r"""(["'])(.*?)\1""")
 
 
 def translated(arguments: Sequence[str]) -> list[str]:
-    """Return the arguments as ``rayft import`` has them. Raises ``click.UsageError``."""
+    """Translate ``neo4j-admin`` arguments to those of ``rayft import``.
+
+    Raises ``click.UsageError``.
+    """
     words, found = list(_expanded(arguments))[::-1], list[str]()
     while words:
         word = words.pop()

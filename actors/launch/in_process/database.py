@@ -1,4 +1,4 @@
-"""The life of an opened database: one thread opens it, does its periodic work, and closes it.
+"""The lifecycle of an in-process database: one thread opens, maintains and closes it.
 
 The program's threads only ask for these steps and wait for them, so an interrupt leaves nothing
 half done. The directory stays locked until no thread writes to it any more.
@@ -40,9 +40,10 @@ __all__ = ["LOCKING", "DatabaseHolder", "InProcessDatabase", "OpenMode"]
 
 SWEEP_SECONDS = 0.5
 READY_POLL_SECONDS_MIN, READY_POLL_SECONDS_MAX = 0.0005, 0.02
-# After this time a leader serves reads even if it cannot write, as on a full disk.
+# How long opening waits for the leader's first writes. After that, the database serves reads even
+# if it cannot write, as on a full disk.
 FIRST_WRITES_SECONDS_MAX = 5.0
-# To apply a long log takes minutes.
+# The timeout for opening. Replaying a long log takes minutes.
 OPEN_SECONDS_MAX = 3600.0
 LAST_SNAPSHOT_SECONDS_MAX = 20.0
 CLOSE_SECONDS_MAX = 120.0
@@ -73,9 +74,10 @@ class DatabaseHolder(Protocol):
 
 
 class InProcessDatabase:
-    """A server and its gateway on ``root``, which is removed at the end if ``temporary``.
+    """Runs a server and its gateway in this process, on the data directory ``root``.
 
-    ``settings`` are the fields of ``QuerySettings`` that differ from the defaults.
+    With ``temporary``, the directory is deleted on closing. ``settings`` are the fields of
+    ``QuerySettings`` that differ from the defaults.
     """
 
     server: InProcessServer
@@ -179,7 +181,10 @@ class InProcessDatabase:
             self.gateway.leave_to_parent()
 
     def _fail(self, error: BaseException) -> None:
-        """Stop acknowledging at once, and close. The next ``open`` recovers from the disk."""
+        """Handle a fatal error: stop acknowledging writes at once, and close the database.
+
+        The next ``open`` recovers from the disk.
+        """
         self._server_ended.set()
         self.failure = self.failure or error
         log.critical("server failed", error=repr(error), exc_info=error)

@@ -6,8 +6,8 @@ without side effects and goes over Bolt as usual. So errors, warnings, large res
 statements are handled only on the usual path.
 
 A read that is wholly generated code runs in the caller's thread. Ctrl-C may stop the caller
-wherever Python could also switch to another thread. So such a read does only what threads may do
-side by side without a lock: it parses and plans nothing, runs no operator, procedure or user's
+wherever Python could also switch to another thread. So such a read is limited to steps that are
+thread-safe without a lock: it parses and plans nothing, runs no operator, procedure or user's
 function, opens no transaction and borrows no memory. The caches that it fills are published by
 single assignments, and their locks guard only estimates of their size.
 
@@ -45,7 +45,8 @@ DIALECT = DIALECTS[-1]  # the newest Bolt dialect, which the handle uses
 _CLUSTER = Request()  # a request without a user, which has the cluster's own privileges
 # The time limit of a read with operators, and the share of the statement's timeout that it may use.
 _SHORT_SECONDS_MAX, _TIMEOUT_SHARE_MAX = 0.1, 0.01
-# After such a read was declined, this many calls of its statement go over Bolt.
+# After a direct read with operators is declined, the statement's next calls, up to this number, go
+# over Bolt.
 _CALLS_AFTER_DECLINE = 1_000
 
 
@@ -181,5 +182,8 @@ class DirectReads:
 
 
 def _refuse_call(*_: object) -> NoReturn:
-    """Stop a read before it opens a file or calls code, since a declined read runs twice."""
+    """Abort a direct read before it opens a file or calls code.
+
+    A declined read is repeated over Bolt, so it must have no side effects.
+    """
     raise RayftError("A read that bypasses the server loop cannot open files or call user code.")

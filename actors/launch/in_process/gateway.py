@@ -93,7 +93,7 @@ class InProcessGateway:
         self._arriving: set[asyncio.Task[None]] = set()
 
     def start(self, server: InProcessServer) -> None:
-        """Begin to take clients for ``server``."""
+        """Start the event loop, and accept clients for ``server``."""
 
         async def status() -> dict[str, Any]:
             return server_status(self._server.assembly, {})
@@ -130,7 +130,10 @@ class InProcessGateway:
             self._shared.close()
 
     def connect(self) -> socket.socket:
-        """Return a socket whose other end is a trusted session. Raises ``OSError``."""
+        """Open a connection that needs no login, and return its client socket.
+
+        Raises ``OSError``.
+        """
         with self._lock:
             if self._stopped:
                 raise ConnectionRefusedError("the database is closed")

@@ -1,7 +1,7 @@
-"""A data directory that is opened without changing any file, and what its server refuses.
+"""Opens a data directory read-only, and lists the requests that its server accepts.
 
-The server starts as always: it applies its log, and elects itself. All that it writes meanwhile
-stays in memory (``OverlayDisk``). Clients' writes are refused, or they would be lost at the end.
+The server starts as usual: it replays its log, and elects itself leader. Its own writes stay in
+memory (``OverlayDisk``). Clients' writes are refused, because they would be lost on closing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The thread in which short reads run their operators, out of the reach of Ctrl-C.
+"""A thread that runs the operators of short reads, so that Ctrl-C cannot interrupt them.
 
 The caller only puts a task into one ``SimpleQueue``, and waits at another. Both calls are atomic,
 so an interrupt leaves nothing half done. An abandoned task ends at its own deadline.

@@ -1,4 +1,4 @@
-"""The server of an opened database: an ``Assembly`` with threads that end, and with no peers.
+"""The server of ``rayft.open``: an ``Assembly`` without peers, whose threads can be stopped.
 
 ``server/server_process.py`` is the counterpart for a dedicated server process. That module tunes
 the interpreter and exits on a failure. This module does neither.
@@ -47,7 +47,8 @@ ADDRESS = "127.0.0.1:7001"
 # There is no follower to send heartbeats to; the ticks only drive the core's time-outs.
 HEARTBEAT_INTERVAL_MS = 500
 END_POLL_SECONDS = 0.005
-# A checkpoint of a large graph may take minutes to end. A thread that takes longer hangs.
+# The timeout for writer threads to finish on closing. A checkpoint of a large graph may take
+# minutes; a thread that exceeds this limit is considered hung.
 END_SECONDS_MAX = 900.0
 _NO_CHANGES = "Writing in read access mode is not allowed. Nothing was done."
 _NO_OTHER_SERVERS = (

@@ -1,4 +1,4 @@
-"""How the processes that share a directory agree on the one that serves it, and find that one.
+"""Decides which process serves a shared directory, and lets the other processes find it.
 
 Whoever holds the lock on the file ``rayft.shared`` serves the directory, or is about to, or is
 closing it. The system releases the lock when that process ends. So the others need no election:
@@ -84,10 +84,10 @@ def is_served(root: Path) -> bool:
 
 
 class DirectorySharing:
-    """This process's right to serve a shared directory, and its socket.
+    """Holds the lock that makes this process a shared directory's server, and owns its socket.
 
     Raises:
-        ServedElsewhere: another process has the right.
+        ServedElsewhere: another process holds the lock.
         DirectoryRefused: the directory cannot be written, or belongs to another user.
     """
 
@@ -116,11 +116,11 @@ class DirectorySharing:
 
     @property
     def has_socket(self) -> bool:
-        """False before ``listen``, and after somebody has cleaned up the temporary files."""
+        """Whether the socket file exists. A cleanup of temporary files may have deleted it."""
         return os.path.exists(self._path)
 
     def listen(self) -> socket.socket:
-        """Make a listening socket in place of the last one. Raises ``OSError``."""
+        """Create a listening Unix socket, and remove the previous one. Raises ``OSError``."""
         _remove_socket(self._path)
         place = socket_directory(len(f"/{_FOLDER_PREFIX}12345678/{_SOCKET}"))
         self._path = os.path.join(tempfile.mkdtemp(prefix=_FOLDER_PREFIX, dir=place), _SOCKET)
@@ -140,7 +140,9 @@ class DirectorySharing:
         os.pwrite(self._file, msgspec.json.encode(said), 0)
 
     def release(self) -> None:
-        """Let the next process serve, even if a forked child still has the descriptor."""
+        """Remove the socket and release the lock, even if a forked child still has its
+        descriptor.
+        """
         _remove_socket(self._path)
         with suppress(OSError):  # unlock even if the disk has failed
             os.ftruncate(self._file, 0)

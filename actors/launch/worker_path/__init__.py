@@ -1,1 +1,1 @@
-"""The first folder on the module path of the database's own Ray workers (``ray_node.py``)."""
+"""The first ``sys.path`` entry of the database's Ray workers (see ``ray_node.py``)."""
