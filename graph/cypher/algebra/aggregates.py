@@ -72,5 +72,5 @@ def decomposed(item: AggregateItem, partials: list[AggregateItem]) -> AggregateI
 
 
 def unless_null(value: Expression, number: Expression) -> Expression:
-    """An expression for ``number``, or for 0 where ``value`` is null."""
+    """Build ``CASE WHEN value IS NULL THEN 0 ELSE number END``."""
     return Case(None, ((IsNull(value, False), Literal(0)),), number)

@@ -145,7 +145,7 @@ def streams_in_order(plan: p.Plan, *, renumbered: bool) -> bool:
 
 
 def sorts(step: p.Plan) -> bool:
-    """Whether a step gives its rows the order that an ORDER BY asks for."""
+    """Whether a step establishes a sort order: a sort, a top-k, or an ordered index scan."""
     return isinstance(step, (p.Sort, p.Top)) or (isinstance(step, p.IndexRange) and step.ordered)
 
 

@@ -40,7 +40,8 @@ from rayft.graph.values.semantics import MIRRORED_OPERATORS
 __all__ = ["Canonicalizer"]
 
 _DUAL = {"AND": "OR", "OR": "AND", "=": "<>", "<>": "=", "all": "any", "any": "all"}
-# The comparisons of a count that ask whether there is a match (True), or none (False).
+# Maps (operator, number) to True if that comparison of a count means "there is a match", as in
+# ``> 0``, and to False if it means "there is none".
 _EXISTENCE = {
     **dict.fromkeys(((">", 0), (">=", 1), ("<>", 0)), True),
     **dict.fromkeys((("=", 0), ("<", 1), ("<=", 0)), False),

@@ -33,7 +33,10 @@ _Tree = TypeVar("_Tree")
 
 
 class BoundQuery(NamedTuple):
-    """Bound clauses, with the types of their variables before and after a deletion."""
+    """A query's bound clauses, and the types of its variables.
+
+    ``types`` hold until the first deletion. ``surviving_types`` hold afterwards, too.
+    """
 
     clauses: tuple[s.Clause, ...]
     types: Types

@@ -24,7 +24,11 @@ class VariableTable:
     """
 
     def __init__(self, unsuffixed: Mapping[str, int]) -> None:
-        """``unsuffixed`` reserves each of its names for the variable with the given number."""
+        """Create an empty table.
+
+        ``unsuffixed`` maps a name to the number of the only variable that may use it without a
+        suffix.
+        """
         self.numbers: dict[str, int] = {}
         self.types: dict[str, str] = {}
         self.surviving_types: dict[str, str] = {}

@@ -117,7 +117,7 @@ class Generated:
 
     @property
     def stands_alone(self) -> bool:
-        """Whether the function exists, is in use, and needs no operator."""
+        """Whether a generated function is in use that runs the whole plan without operators."""
         return self._program is not None and self._balance >= 0 and not self._program.has_operators
 
     def _generate(self, policy: Policy) -> None:

@@ -79,7 +79,10 @@ class AggregationOperator(Operator):
         aggregates: tuple[AggregateColumn, ...],
         subject: str | None = None,
     ) -> None:
-        """``subject`` is the node or relationship on which all keys depend, if there is one."""
+        """Group the input by ``keys``, and compute ``aggregates`` for each group.
+
+        ``subject`` is the node or relationship on which all keys depend, if there is one.
+        """
         self.subject = subject
         self.input = input
         self.keys = keys

@@ -160,7 +160,11 @@ class SemiApplyOperator(Operator):
         ordered: bool,
         timing: Timing,
     ) -> None:
-        """``ordered`` says that the inner plan keeps the order of its argument's rows."""
+        """Set up a semi-join with ``inner``, or an anti-join if ``negated``.
+
+        ``ordered`` says that the inner plan preserves the order of its input rows, so it can skip
+        to the next row after a match.
+        """
         self.ordered = ordered
         self.input = input
         self.inner = inner
@@ -230,7 +234,10 @@ class RollUpOperator(Operator):
         value: str | None,
         ordered: bool = False,
     ) -> None:
-        """``ordered`` says that the inner plan keeps the order of its argument's rows."""
+        """Set up the computation of column ``name``. ``plan.RollUp`` describes the arguments.
+
+        ``ordered`` says that the inner plan preserves the order of its input rows.
+        """
         self.ordered = ordered
         self.input = input
         self.inner = inner

@@ -224,7 +224,10 @@ class DegreeOperator(Operator):
         direction: Direction,
         every: bool,
     ) -> None:
-        """With ``every``, rows whose node has no relationship are kept, with degree 0."""
+        """Set up the computation of the degree of ``source``, as the column ``name``.
+
+        Rows with degree 0 are dropped, unless ``every`` is set.
+        """
         self.input = input
         self.source = source
         self.name = name

@@ -115,12 +115,12 @@ class _RowsOperator(Operator):
     def found(
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        """Yield the ids that the index has for one row's evaluated ``values``."""
+        """Look up one input row's ``values`` in the index, and yield the matching ids."""
 
     def candidates(
         self, execution: Execution, index: IndexInfo, values: list[Any]
     ) -> Iterator[IntArray]:
-        """Yield all ids that a row might match, if some of its ``values`` have ``FAILED``."""
+        """Yield all candidate ids for a row whose lookup values raised an error (``FAILED``)."""
         return _everything(execution, index)
 
     def run(self, execution: Execution) -> Iterator[Chunk]:

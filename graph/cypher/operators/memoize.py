@@ -51,7 +51,10 @@ _KEY_BYTES = 80
 
 @dataclass(frozen=True, slots=True)
 class MemoShape:
-    """The compiled settings of ``plan.Memoize``. ``is_single``: a key has at most one row."""
+    """The compiled settings of ``plan.Memoize``.
+
+    ``is_single`` says that the inner plan gives at most one row per key.
+    """
 
     row: str
     keys: tuple[str, ...]

@@ -250,7 +250,7 @@ class UnwindOperator(Operator):
 
 
 def unwound(value: Any) -> Any:
-    """The elements for which UNWIND gives a row."""
+    """Return the elements that UNWIND outputs: none for null, and itself for a non-list value."""
     if value is None:
         return ()
     return value if type(value) in (list, tuple, range) else (value,)
@@ -277,7 +277,7 @@ class AsEntityOperator(Operator):
 
 
 class BuildPathOperator(Operator):
-    """Binds a path through columns of nodes and of relationships, or lists of relationships."""
+    """Builds each row's path from its columns of nodes, relationships and relationship lists."""
 
     __slots__ = ("acyclic", "input", "nodes", "relationships", "variable")
 

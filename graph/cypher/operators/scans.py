@@ -88,7 +88,11 @@ class NodeScanOperator(Operator):
         label: str | None,
         equal: tuple[str, Compiled] | None = None,
     ) -> None:
-        """``equal`` is a property key and value. The scan may skip nodes that do not match it."""
+        """Set up a scan that binds ``variable`` to the nodes with ``label``, or to all if None.
+
+        ``equal`` is a hint with a property key and value. The scan may skip nodes that do not match
+        it.
+        """
         self.input = input
         self.variable = variable
         self.label = label

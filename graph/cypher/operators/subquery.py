@@ -47,7 +47,7 @@ class GuardShape:
     keys: Mapping[str, Compiled | None]
 
     def holds(self, chunk: Chunk, execution: Execution) -> bool:
-        """Whether the rows of the chunk may run together."""
+        """Whether the check passes for all rows, so that the chunk may run as one batch."""
         context = execution.context
         same: dict[str, list[Any]] = {}
         for row, value in enumerate(boxed(self.value.evaluate(chunk, context), chunk.length)):

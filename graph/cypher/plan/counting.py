@@ -33,7 +33,10 @@ class Link:
 
 @dataclass(frozen=True, slots=True)
 class CountedPattern:
-    """A connected pattern. The source of each link but the first is an end of an earlier link."""
+    """A connected pattern for ``CountMatches``.
+
+    Its links are in traversal order: each one after the first starts at a node of an earlier link.
+    """
 
     links: tuple[Link, ...]
     labels: tuple[tuple[str, str], ...] = ()  # pairs of a node variable and a required label
@@ -47,7 +50,7 @@ class CountedPattern:
 
 @dataclass(frozen=True, slots=True)
 class NodePlan:
-    """Describes a plan that filters or weights the candidates of ``node``.
+    """Describes a subplan that filters or weights the candidates for one node of a pattern.
 
     A candidate's weight is the number of rows that the plan gives for it, or the sum of their
     column ``weight`` if there is one. ``row`` is the column that numbers the candidates.

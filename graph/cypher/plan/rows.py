@@ -44,7 +44,7 @@ class Recall(Step):
 
 @dataclass(frozen=True, slots=True)
 class AggregateItem:
-    """``name := function([DISTINCT] arguments)``; ``count(*)`` has no arguments."""
+    """One aggregate, ``function([DISTINCT] arguments) AS name``. ``count(*)`` has no arguments."""
 
     name: str
     function: str

@@ -375,7 +375,7 @@ def _without_patterns(node: s.Reduce, pair: s.Variable) -> s.Reduce:
 
 
 def named_in_patterns(tree: object) -> Names:
-    """The variables of the patterns and subqueries within a tree."""
+    """Return the free variables of all patterns and subqueries in a tree."""
     return free_variables(tuple(part for part in descendants(tree) if isinstance(part, PATTERNS)))
 
 

@@ -70,10 +70,10 @@ _JOINED_SHARE = 0.05
 _REPEATED_SHARE = 0.25
 # Below this number of relationships per row, counting them saves little over listing them.
 _SPARSE_DEGREE = 3
-# The steps whose variables are never null.
+# The matching steps, which never bind a variable to null.
 _MATCHING: tuple[type, ...] = (p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
 _MATCHING += (p.BuildPath, p.Expand, p.VariableExpand)
-# The steps that pass a weight on, as one of the columns of their input.
+# The steps that can pass a weight column from their input through to their output.
 _PASSING: tuple[type, ...] = (*_MATCHING, p.AsEntity, p.Extend, p.Filter, p.Project, p.Prune)
 _PASSING += (p.Cartesian, p.HashJoin, p.Optional, p.RollUp, p.SemiApply, p.Unwind)
 

@@ -58,7 +58,10 @@ _ROWS_MIN = 32
 
 
 def top(plan: p.Plan) -> p.Plan:
-    """``Limit(Sort(x))`` becomes ``Top(x)``. Sorting consumes its input, so writes run anyway."""
+    """Fuse a ``Sort`` and the ``Limit`` above it into a ``Top``.
+
+    A sort reads its whole input, so any writes below it still run to completion.
+    """
     if not isinstance(plan, p.Limit) or plan.limit is None:
         return plan
     passed = [] if plan.exhaust else [step for step, _ in _descent(plan, _adds_columns)]

@@ -106,7 +106,10 @@ class Factors:
         room: CountMemory,
         is_piece: bool = False,
     ) -> None:
-        """With ``is_piece``, the count is one of many batches, and avoids whole-matrix scans."""
+        """Load the matrix of each link, and the candidate nodes of each variable.
+
+        With ``is_piece``, the count is one of many batches, and avoids scanning whole matrices.
+        """
         self._compiled, self._room, self._is_piece = compiled, room, is_piece
         terms = compiled.terms_in(execution.context.root)
         if terms is None:

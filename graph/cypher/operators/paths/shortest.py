@@ -345,7 +345,7 @@ class _RowSearch:
             yield cycle
 
     def _selected(self, origin: int, target: int | None, count: int) -> Iterator[FoundPaths]:
-        """The paths for a selector such as SHORTEST 2, including cycles back to the origin."""
+        """Yield the paths for a selector such as SHORTEST 2, including cycles to the origin."""
         if count > 1 or self._steps.minimum > 1:
             assert target is not None
             yield from self._trails(origin, target, count)

@@ -96,7 +96,7 @@ class ColumnCodec:
     # ----------------------------------------------------------------- weights
 
     def weigh(self, chunk: Chunk) -> int:
-        """Estimate the memory of a chunk with its strings and lists, without what is pinned."""
+        """Estimate a chunk's memory, including strings and lists but not the pinned objects."""
         return sum([_VECTOR_BYTES + self.vector_bytes(v) for v in chunk.columns.values()])
 
     def vector_bytes(self, vector: Vector) -> int:

@@ -130,7 +130,10 @@ def fresh_ids(first: int, rows: int, step: int, offset: int) -> IntArray:
 
 @dataclass(frozen=True, slots=True)
 class PropertySource:
-    """Where new properties come from: keys known beforehand, or a map known at run time."""
+    """A new entity's properties: the ``items`` of a map literal, or an expression ``whole``.
+
+    The keys of ``items`` are known at compile time, and those of ``whole`` only at run time.
+    """
 
     items: tuple[tuple[str, Compiled], ...] = ()
     whole: Compiled | None = None

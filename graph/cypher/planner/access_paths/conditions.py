@@ -94,7 +94,10 @@ class Conditions:
         return found
 
     def bounds(self, key: str) -> list[Compared]:
-        """The first STARTS WITH on a key, or else its first lower and its first upper bound."""
+        """Return the comparisons that bound a range on ``key``.
+
+        That is the first STARTS WITH, or else the first lower bound and the first upper bound.
+        """
         sides = self.on(key, ">", ">=")[:1] + self.on(key, "<", "<=")[:1]
         return self.on(key, "STARTS_WITH")[:1] or sides
 

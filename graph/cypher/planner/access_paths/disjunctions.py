@@ -22,7 +22,7 @@ __all__ = ["union_of", "with_disjunctions"]
 
 # The maximum number of lookups in a union. More take longer to plan and start than most scans.
 _BRANCHES_MAX = 256
-# The share of runs in which a guard is expected to be true.
+# The assumed probability that a guard, such as ``$id IS NULL``, is true.
 _GUARD_SHARE = 0.75
 # A guarded union is used only if its lookups return at most this fraction of the usual path's rows,
 # because a plain scan has other advantages, such as its order.

@@ -24,7 +24,10 @@ _PROPERTIES_MAX = 8
 
 
 def members_of(value: s.Expression) -> s.Expression:
-    """The distinct values for which ``x IN value`` holds. A non-list counts as a single member."""
+    """Build an expression for the distinct elements of ``value`` in ``x IN value``.
+
+    A value that is not a list counts as a single element.
+    """
     return s.FunctionCall("coll.distinct", (s.Binary("+", s.ListLiteral(()), value),))
 
 

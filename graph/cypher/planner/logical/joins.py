@@ -141,7 +141,7 @@ def _unified(join: PatternJoin, types: Types) -> tuple[PatternJoin, Projecting] 
 
 
 def equated(test: s.Expression) -> tuple[str, ...]:
-    """The distinct variables in ``a = b`` or ``id(a) = id(b)``; none for other predicates."""
+    """Return the variable names in ``a = b`` or ``id(a) = id(b)``; () for other predicates."""
     match test:
         case s.Binary("=", s.Variable(one), s.Variable(other)):
             return (one,) if one == other else (one, other)

@@ -41,7 +41,7 @@ def finds_ends_first(pattern: s.PathPattern, where: s.Expression | None, scope: 
 
 
 def _has_open_end(pattern: s.PathPattern, where: s.Expression | None, scope: Scope) -> bool:
-    """Whether an end of a path is neither bound nor constrained by a predicate."""
+    """Whether an end node of a path is unbound, and has no inline condition or ``=``/IN test."""
     equal = [c for c in conjuncts(where) if isinstance(c, s.Binary) and c.operator in ("=", "IN")]
     named = scope.keys() | free_variables(tuple(equal))
     return any(

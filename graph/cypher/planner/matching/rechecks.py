@@ -210,7 +210,7 @@ class Rechecks:
         return not self._is_copy(test) or not predicate_can_fail(test, self._types)
 
     def completed(self, plan: p.Plan) -> p.Plan:
-        """The plan of the whole pattern, with the rechecks on top."""
+        """Add the pending rechecks on top of a finished pattern's plan, in their written order."""
         places = {id(test): place for place, test in enumerate(self._written)}
         copies = {*map(id, self._copies)}
         for key in sorted(self._pending, key=lambda key: places.get(key, len(places))):

@@ -217,7 +217,7 @@ def _result(plan: p.Plan, value: s.Expression) -> p.Plan:
 
 
 def _is_accepted(steps: StepConditions) -> s.Expression:
-    """The predicate that a step passes all fallible conditions without an error."""
+    """Build a predicate that is true if all fallible hop conditions hold without an error."""
     return joined_by("AND", [on_error(test, passes=False) for test in steps.fallible])
 
 

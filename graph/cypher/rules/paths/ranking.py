@@ -191,7 +191,7 @@ def as_expansion(search: p.ShortestPath, relationships: str) -> p.VariableExpand
 
 
 def filters_of_target(step: p.VariableExpand, readers: Sequence[p.Plan]) -> list[p.Plan]:
-    """The filters that read nothing but the expansion's input and its target."""
+    """Return the later filters that read only the expansion's input columns and target node."""
     later, found = {str(step.relationship)}, list[p.Plan]()
     for each in readers:
         if isinstance(each, PROJECTIONS):

@@ -127,7 +127,7 @@ class PathMethodOperator(Operator):
 
     @property
     def row_cost(self) -> int:
-        """What an enumerated path costs the later operators, relative to enumerating it."""
+        """The cost of one enumerated path for later operators, relative to enumerating it."""
         return 1
 
     def completed(self, listed: Chunk) -> Chunk:
@@ -144,7 +144,10 @@ class PathMethodOperator(Operator):
     def by_groups(
         self, execution: Execution, chunk: Chunk, groups: IntArray, method: Method
     ) -> Iterator[Chunk]:
-        """Apply a method to each group that has many paths, and list those of the others."""
+        """Run the algorithm ``method`` for each group of rows that has many paths.
+
+        The paths of the other groups are enumerated. ``groups`` has each row's group number.
+        """
         order = groups.argsort(kind="stable")
         cuts = np.append(0, np.bincount(groups).cumsum()).tolist()
         count, maximum = len(cuts) - 1, self.parts.listing.steps.bounded(execution).maximum
@@ -305,7 +308,10 @@ class PathMethodOperator(Operator):
         return surroundings(RowContext(execution, group), steps, fold.term, sources, reverse=False)
 
     def cheapest_route(self, execution: Execution, group: Chunk) -> Subgraph | None:
-        """One cheapest path between the two nodes of a single row, if a local search finds it."""
+        """Find a cheapest path between one row's two nodes by a local search, as a subgraph.
+
+        Returns None if such a search does not apply.
+        """
         step = self.parts.expansion
         if not step.into or step.minimum > 1:
             return None
