@@ -58,9 +58,7 @@ class HeadWatch:
         return False
 
     def look(self) -> float:
-        """Probe the head, and return the seconds for which it has been silent, or 0 if it
-        answers.
-        """
+        """Probe the head. Returns how many seconds it has been silent, or 0 if it answers."""
         asked_at = self._clock()
         if self._answers():
             self._silent_since = None

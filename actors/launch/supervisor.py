@@ -493,9 +493,7 @@ class Supervisor:
         return write_host_port(host, port + plan.bolt_port - self._plan.port)
 
     def _adopt(self, plan: ServerPlan, introduction: Introduction) -> None:
-        """Start watching a new child, and exchange introductions between it and all known
-        actors.
-        """
+        """Start watching a new child, and introduce it and all known actors to each other."""
         handle = introduction.handle
         with self._lock:
             tables = self._servers, self._further, self._gateways

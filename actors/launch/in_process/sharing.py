@@ -140,9 +140,7 @@ class DirectorySharing:
         os.pwrite(self._file, msgspec.json.encode(said), 0)
 
     def release(self) -> None:
-        """Remove the socket and release the lock, even if a forked child still has its
-        descriptor.
-        """
+        """Remove the socket, and unlock even if a forked child has the lock's descriptor."""
         _remove_socket(self._path)
         with suppress(OSError):  # unlock even if the disk has failed
             os.ftruncate(self._file, 0)

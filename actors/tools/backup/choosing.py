@@ -150,9 +150,7 @@ def last_state_of_group(
 def latest_moments(
     location: Location, names: Sequence[str], choice: RestoreChoice
 ) -> dict[int, datetime]:
-    """Map each group whose archived log continues after the newest backup to that log's end
-    time.
-    """
+    """Return each group's log end time, if its archived log extends past the newest backup."""
     outlines, ends = backup_outlines(location).readable, {}
     newest = next((outlines[name] for name in reversed(names) if name in outlines), None)
     further = newest.directory.catalog.further if newest else ()

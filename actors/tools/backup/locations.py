@@ -35,9 +35,7 @@ class Location(Protocol):
         """The names of the log files, the oldest first."""
 
     def sizes(self, folder: str = "") -> dict[str, int]:
-        """Return the sizes of the files here or in the subfolder ``folder``, keyed by relative
-        path.
-        """
+        """Return the file sizes here or in the subfolder ``folder``, keyed by relative path."""
 
     def exists(self, name: str) -> bool:
         """Whether there is a file of that name."""

@@ -139,9 +139,7 @@ def restore_lost_group(
 
 
 def _databases(run: Run) -> Iterator[DatabaseRecord]:
-    """Yield the cluster's databases with their creation times, which identify them in the
-    archive.
-    """
+    """Yield the cluster's databases with their creation times, which the archive uses as ids."""
     rows = run(SYSTEM_DATABASE, "SHOW DATABASES YIELD name, creationTime", {})
     times = {name: created.to_native() for name, created in rows if created is not None}
     for record in (one for one in read_directory(run) if one.name in times):

@@ -195,9 +195,7 @@ class _RestoreRun:
         self.remarks: list[str] = []
 
     def check(self) -> None:
-        """Raise if a name conflicts with an alias or database, or the cluster refuses the
-        restore.
-        """
+        """Raise if a name clashes with an alias or database, or the cluster refuses a restore."""
         for record, name in self.targets.items():
             holder = self.existing.get(name)
             if holder not in (None, name) and not self._choice.target:

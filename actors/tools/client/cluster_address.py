@@ -84,9 +84,7 @@ class ClusterAddress:
         return _ENCRYPTIONS[self.scheme.partition("+")[2]]
 
     def direct(self) -> ClusterAddress:
-        """Return this address without routing (``neo4j`` becomes ``bolt``), keeping its
-        encryption.
-        """
+        """Return this address without routing: ``neo4j+s`` becomes ``bolt+s``, for example."""
         return replace(self, scheme=self.scheme.replace("neo4j", "bolt"))
 
     def __str__(self) -> str:

@@ -117,9 +117,7 @@ class QueryRunner:
 
     @property
     def bookmark(self) -> int:
-        """The newest bookmark, as an integer, that the pool has seen in this database's
-        Raft group.
-        """
+        """The pool's newest bookmark for this database's Raft group, as an integer."""
         return self.pool.seen.newest(self._group)
 
     def run(self, text: str, parameters: Mapping[str, Any], options: QueryOptions) -> Result:

@@ -436,9 +436,7 @@ def _frame_of(
 
 @contextmanager
 def _database(runner: QueryRunner) -> Iterator[ImportTarget]:
-    """Yield an ``ImportTarget`` for the handle, and convert import errors to the handle's
-    errors.
-    """
+    """Yield an ``ImportTarget`` for the handle, and convert import errors to public ones."""
     try:
         yield BatchWriter(runner)
     except Refusal as refusal:

@@ -28,9 +28,7 @@ T = TypeVar("T")
 
 
 def is_watched() -> bool:
-    """Whether this is the main thread of an interactive session: a notebook or a terminal
-    prompt.
-    """
+    """Whether this is the main thread of a notebook or of an interactive terminal prompt."""
     if not hasattr(sys, "ps1") or threading.current_thread() is not threading.main_thread():
         return False  # IPython sets ``ps1``, too
     return notebook_cell() is not None or getattr(sys.stderr, "isatty", lambda: False)()

@@ -108,8 +108,7 @@ class MappingDraft:
         return first if is_text and is_unique and not is_foreign else ""
 
     def _claim(self, column: str) -> tuple[int, ...]:
-        """Score how likely it is that a column in several tables, such as ``sku``, is this one's
-        key.
+        """Score how likely a column that several tables have, like ``sku``, is this table's key.
 
         The scores are tuples, for comparison between tables.
         """

@@ -183,9 +183,7 @@ class MappedTable:
         return rows.keys(mapping.key, space, label, properties, "the row has no id")
 
     def _rows(self, filled: Sequence[str] = ()) -> Iterator[_RowConverter]:
-        """Yield the table's rows in blocks, without rows that have a null in a column of
-        ``filled``.
-        """
+        """Yield the table's rows in blocks, skipping rows with a null in a ``filled`` column."""
         for block in self._blocks(are_cut=bool(filled and self.mapping.references)):
             rows = _RowConverter(self.table, self.mapping, block)
             columns = [rows.cells(name) for name in filled if rows.text(name) is None]

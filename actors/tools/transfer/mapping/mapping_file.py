@@ -129,9 +129,7 @@ class MappingFile:
         nested: bool,
         external: ExternalSources,
     ) -> Files:
-        """Open ``paths``, or else the files that the mapping names, with the saved parsing
-        options.
-        """
+        """Open ``paths``, or else the mapping's own files, with the saved parsing options."""
         options = options.of_files(self.options)
         layouts = {
             name: MappingOptions(entry.delimiter, dialect=entry.dialect)

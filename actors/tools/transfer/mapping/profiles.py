@@ -214,9 +214,7 @@ class TableProfile:
         return [] if self.table.is_declared else list(self._guesses)
 
     def adopt_type(self, name: str, kind: str) -> None:
-        """Replace a column's guessed type with ``kind``, its type in the graph, unless that
-        is "".
-        """
+        """Replace a column's guessed type with its type in the graph (``kind``), if any."""
         if kind and name in self._guesses and not self.table.is_declared:
             guess, column = self._guesses[name]
             self._set_type(name, guess.result_as(kind, column, self._settled))

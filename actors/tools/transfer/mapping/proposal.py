@@ -424,9 +424,7 @@ class _Proposer:
         return Evidence(draft.profile, column, draft.subject, self._graph)
 
     def _named_target(self, column: str, text: str) -> Reference:
-        """Build a reference from ``column`` to the target ``text``: ``LABEL`` or
-        ``LABEL.PROPERTY``.
-        """
+        """Build a reference from ``column`` to ``text``: ``LABEL`` or ``LABEL.PROPERTY``."""
         label, _, key = text.partition(".")
         for target in sorted(self._targets, key=lambda target: not target.is_key):
             if target.label == label and key in ("", target.property):

@@ -82,8 +82,7 @@ class RowIndex:
         self._places[tied] = places[np.lexsort((places, self._hashes[tied]))]
 
     def claim(self, hashes: IntArray, claimed: BoolArray) -> IntArray:
-        """Match each hash to a stored row that is not yet ``claimed``, and mark that row as
-        claimed.
+        """Match each hash to a stored row that is not yet ``claimed``, and claim that row.
 
         Returns the index of the stored row for each hash, or -1 if there is none.
         """

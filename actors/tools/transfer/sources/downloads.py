@@ -42,9 +42,7 @@ class Downloads:
         self._pending: set[Path] = set()
 
     def shown(self, text: str) -> str:
-        """Replace the temporary paths of downloads in a message with their URLs, without
-        secrets.
-        """
+        """Replace the paths of downloaded files in a message with their URLs, without secrets."""
         for path, address in self._addresses.items():
             text = text.replace(path, address)
         return text

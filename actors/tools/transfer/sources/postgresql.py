@@ -97,9 +97,7 @@ FROM pg_type
 
 
 class PostgresConnection:
-    """The ``SqlConnection`` for PostgreSQL. libpq's environment variables and ``~/.pgpass``
-    apply.
-    """
+    """The ``SqlConnection`` for PostgreSQL. It honours libpq's variables and ``~/.pgpass``."""
 
     def __init__(self, address: SourceAddress) -> None:
         self._arrow = library("pyarrow", "PostgreSQL", _PACKAGES)
@@ -164,9 +162,7 @@ class PostgresConnection:
 
     @cached_property
     def _types(self) -> dict[int, tuple[str, int, int]]:
-        """Map each type's OID to (name, base type OID of a domain, element type OID of an
-        array).
-        """
+        """Map each type's OID to (name, a domain's base type, an array's element type)."""
         return {oid: (name, base, element) for oid, name, base, element in self._rows(_ALL_TYPES)}
 
     def _column(self, name: str, oid: int) -> SelectedColumn:

@@ -140,9 +140,7 @@ def _without_frame(block: TableBlock, header_line: int, line_count: int) -> Tabl
 
 
 def _has_blank_delimiter(sample: Sequence[str]) -> bool:
-    """Whether the sample looks space-delimited: equal word counts, and a number at each
-    line's end.
-    """
+    """Whether lines look space-delimited: they have equally many words, and end in a number."""
     rows = [line.split() for line in sample if line.strip() and not line.startswith("#")]
     widths = set(map(len, rows))
     are_numbers = all(re.fullmatch(r"-?[\d.]+", row[-1]) for row in rows[1:])
