@@ -37,6 +37,6 @@ def cosines(a: Array, b: Array) -> Array:
 
 
 def similarities(cosine: Array) -> Array:
-    """Cosines as Neo4j's scores, which go from 0 to 1."""
+    """Convert cosines to Neo4j's similarity scores, which range from 0 to 1."""
     found: Array = (1 + np.clip(cosine, -1, 1)) / 2
     return found

@@ -35,12 +35,12 @@ def database_of(element_id: str) -> str:
 
 
 def node_number(element_id: str, database: str) -> int | None:
-    """The number of the node that an element id names; ``None``: no node of this database."""
+    """Parse a node's element id into its numeric id; None if invalid or of another database."""
     return _number(element_id, _NODE, database)
 
 
 def relationship_number(element_id: str, database: str) -> int | None:
-    """The number of the relationship that an element id names; ``None`` if foreign."""
+    """Like ``node_number``, for the element id of a relationship."""
     return _number(element_id, _RELATIONSHIP, database)
 
 

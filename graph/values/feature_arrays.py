@@ -24,7 +24,7 @@ def fits_float32(numbers: Array) -> bool:
 
 
 def feature_array(values: Sequence[Any]) -> Array:
-    """An array with a row for each value. It holds objects unless all values are numeric.
+    """Convert property values to an array with one row each: numeric if possible, else objects.
 
     Raises ``ValueError`` if lists of numbers differ in their lengths.
     """

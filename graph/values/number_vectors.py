@@ -1,9 +1,8 @@
-"""VECTOR: a fixed number of numbers of one type, as embeddings have it.
+"""Cypher's VECTOR type: a fixed-length sequence of numbers of one type, such as an embedding.
 
-A vector is one value: its numbers cannot be read or changed one by one, as those of a list can, and
-take one to eight bytes each in place of a Python object. They are kept as bytes, little-endian. No
-number is NaN or infinite, and there is no -0.0, so vectors are equal exactly if their types and
-bytes are.
+Unlike a list, a vector is a single value, whose numbers cannot be read or changed one by one. Each
+number is stored in one to eight little-endian bytes, not as a Python object. No number is NaN,
+infinite or -0.0, so two vectors are equal exactly if their types and bytes are.
 
 Source: Neo4j's Cypher manual, "Vectors" and "Vector functions".
 """
@@ -127,7 +126,7 @@ class NumberVector:
 
 
 def numbers_of(value: Any) -> npt.NDArray[Any] | None:
-    """A value as an array of finite numbers, if it is a vector or a list of numbers."""
+    """Convert a vector or a list of finite numbers to a NumPy array; None if it is not valid."""
     if type(value) is array:
         packed = np.frombuffer(value, value.typecode)
         return packed if len(packed) <= DIMENSIONS_MAX and np.isfinite(packed).all() else None
@@ -152,6 +151,6 @@ def is_driver_vector(value: Any) -> bool:
 
 
 def vector_type(value: Any) -> str:
-    """The type of the coordinates of our vector or the driver's, as ``vector()`` takes it."""
+    """Return the Cypher coordinate type of a ``NumberVector`` or of a Neo4j driver's vector."""
     kind = value.kind if type(value) is NumberVector else _DRIVER_TYPES.index(value.dtype.value)
     return COORDINATE_TYPES[kind]

@@ -16,9 +16,9 @@ _AXES = {"x": 0, "longitude": 0, "y": 1, "latitude": 1, "z": 2, "height": 2}
 
 
 def checked_coordinates(coordinates: Sequence[float], *, geographic: bool) -> list[float]:
-    """Validate a point's coordinates, and wrap a geographic longitude round the globe.
+    """Validate a point's coordinates, and wrap a geographic longitude into [-180, 180].
 
-    Raises ``ValueError`` if there is no such place.
+    Raises ``ValueError`` if a coordinate is not finite, or the latitude is out of range.
     """
     found = list(coordinates)
     if not all(map(math.isfinite, found)):

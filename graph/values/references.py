@@ -89,7 +89,7 @@ class Work:
 
 
 class NodeRef:
-    """A node by id."""
+    """A reference to a node, which holds only its id."""
 
     __slots__ = ("id",)
 
@@ -107,7 +107,7 @@ class NodeRef:
 
 
 class RelationshipRef:
-    """A relationship by id."""
+    """A reference to a relationship, which holds only its id."""
 
     __slots__ = ("id",)
 
@@ -125,11 +125,11 @@ class RelationshipRef:
 
 
 class PathRef:
-    """A path by the ids of its nodes and relationships, in the order walked.
+    """A reference to a path: the ids of its nodes and relationships, in traversal order.
 
-    ``len(nodes) == len(relationships) + 1``; equal if both id sequences are (the direction in
-    which a relationship was walked does not matter: openCypher 9, section on path equality).
-    A path whose relationships are not stored has them in ``virtual``.
+    There is one more node than relationships. Two paths are equal if both id sequences are; the
+    direction in which a relationship was traversed does not matter (openCypher 9, section on path
+    equality). If the path's relationships are not stored in the graph, ``virtual`` holds them.
     """
 
     __slots__ = ("nodes", "relationships", "virtual")
@@ -181,7 +181,7 @@ def boxed(vector: Vector, length: int | None = None) -> list[Any]:
 
 
 def plain_texts(vector: Vector) -> list[str] | None:
-    """A vector of strings or of integers as texts; None for another kind, or if it has a null."""
+    """Convert a string or integer vector to a list of strings; None for other kinds or nulls."""
     if vector.kind is Kind.INT and (vector.valid is None or vector.valid.all()):
         return list(map(str, vector.data.tolist()))
     if vector.kind is not Kind.STRING:

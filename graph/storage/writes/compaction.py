@@ -1,9 +1,9 @@
 """Compaction: a root releases memory that its contents no longer need.
 
-Three things outlast the data that they were made for: the garbage in a heap (``cells/heap.py``),
-the array of a key or label that has become rare (``cells/tables.py``), and a flat form whose chunks
-were written since (``chunked.py``). Compaction changes no contents, so each server schedules it
-independently. The memory is freed when the older roots that share it have ended.
+It reclaims three things: garbage in a heap (``cells/heap.py``), the dense array of a key or label
+that has become rare (``cells/tables.py``), and a flat copy that later writes have made stale
+(``chunked.py``). Compaction changes no contents, so each server schedules it independently. The
+memory is freed once the older roots that share it are released.
 """
 
 from __future__ import annotations
@@ -82,7 +82,7 @@ def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
     compacted fork, or was opened from the blocks of ``start``.
     """
     for of_nodes, old, new in ((True, start.alive, equal.alive), (False, start.table, equal.table)):
-        # ``equal`` was stored unpacked, for an older release.
+        # The slots differ, because ``equal`` was stored unpacked for an older release.
         if new.packing.differences(old.packing):
             return
         if new.packing is not old.packing:  # a root's structures must share one ``Packing``

@@ -1,12 +1,12 @@
 """Conflict keys: integers that encode a write set's actions on existing entities.
 
-Two transactions that run side by side conflict if one of them could not have come second: both
-change a node or a relationship, one deletes a node to which the other attaches a relationship, or
-both MERGE a relationship at one place. New relationships of one node do not conflict, and nor
-does a MERGE to a node that CREATE has just made, which no other transaction could have found.
+Two concurrent transactions conflict if both change the same node or relationship, if one deletes a
+node to which the other attaches a relationship, or if both MERGE a relationship at the same
+existing nodes. Creating relationships at the same node is no conflict. Nor is a MERGE to a node
+that CREATE has just made, since no other transaction could have matched it.
 
-Each of these acts is a key: its kind in the high bits, and an id in the low ones. Two write sets
-conflict if one has the ``opposite`` of a key of the other.
+Each such action is encoded as a key, with its kind in the high bits and an id in the low ones. Two
+write sets conflict if one has the ``opposite`` of a key of the other.
 
 The *unique keys* of a write set are numbers of the same form: hashes of the values that it gives to
 entities under uniqueness constraints. They only determine which transaction to wait for; the
@@ -85,7 +85,7 @@ def opposite(key: Keys) -> Keys:
 
 
 def opposites(keys: set[int]) -> set[int]:
-    """The ``opposite`` of each key."""
+    """Return the keys that conflict with any of ``keys``."""
     return {key ^ ((key & _ATTACHED) >> 2) for key in keys}
 
 
@@ -122,7 +122,7 @@ def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
 
 
 def hashed(claims: Iterable[tuple[str, Iterable[bytes]]]) -> ConflictKeys:
-    """Hash index keys, given with their constraints' names, into unique keys."""
+    """Hash pairs of (constraint name, index keys) into conflict keys for unique values."""
     keys: set[int] = set()
     for name, claimed in claims:
         keys.update([_UNIQUE | (hash(name) ^ hash(key)) & _ID_MASK for key in claimed])

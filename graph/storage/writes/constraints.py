@@ -1,15 +1,15 @@
-"""Checks whether a write set keeps the constraints, without changing anything.
+"""Checks whether a write set satisfies the constraints, without changing anything.
 
 As in Neo4j, two families of constraints are checked at different times:
 
-* *Uniqueness* is a matter between entities, and holds after every step of a statement: a later
-  clause must not find two nodes where there can be one.
-* What is *required* of an entity by itself (that a property exists, that it is of some type) may be
-  completed later: ``CREATE (n:User) SET n.name = 'x'``, or by a later statement of an explicit
-  transaction. So it holds when the transaction is whole.
+* *Uniqueness* must hold after every step of a statement, so that a later clause never finds
+  duplicates.
+* *Existence and type* constraints must hold only at the end of the transaction. A property may be
+  supplied by a later clause, as in ``CREATE (n:User) SET n.name = 'x'``, or by a later statement of
+  an explicit transaction.
 
-Both look at the outcome of the write set alone (``outcome.py``), so every server, which applies the
-same transactions in the same order, decides alike.
+Both checks depend only on the state after the write set (``outcome.py``). So all servers, which
+apply the same transactions in the same order, would reach the same decision.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Claims", "check_constraints", "check_required", "check_values", "claimed_keys"]
 
-# By the name of a constraint, the keys that a write set gives to entities.
+# Maps each uniqueness constraint's name to the index keys that a write set assigns to entities.
 Claims = dict[str, set[bytes]]
 
 
@@ -54,7 +54,7 @@ def check_constraints(root: IndexReads, steps: list[Step], partial: bool) -> Cla
 
 
 def claimed_keys(root: IndexReads, steps: Sequence[Step]) -> Iterator[tuple[str, list[bytes]]]:
-    """Yield the names of uniqueness constraints, with keys that the steps give to entities."""
+    """Yield (uniqueness constraint name, index keys that the steps assign to entities)."""
     for rows in outcome(root, steps):
         if rows.rule.indexed:
             yield rows.rule.name, complete_keys(_keys(root, rows))
@@ -139,9 +139,9 @@ def _plainly_fit(rule: ConstraintInfo, columns: list[list[Any]]) -> bool:
 
 
 def check_values(rule: ConstraintInfo, ids: IntArray, columns: list[Vector]) -> None:
-    """Raise ``RequiredPropertyError`` for the first of ``ids`` that a rule does not allow.
+    """Raise ``RequiredPropertyError`` if an entity violates an existence or type requirement.
 
-    ``columns``: values of the rule's properties, a row for each id.
+    ``columns`` has the values of the properties of ``rule``, with a row for each of ``ids``.
     """
     if not len(ids):
         return

@@ -1,4 +1,4 @@
-"""Checks a change of the graph type: that its constraints fit together, and that the data fits.
+"""Checks that a changed graph type is consistent, and that the existing data satisfies it.
 
 An element type has many constraints, so the data is read once for each label or type, after all
 operations of the write set.
@@ -62,7 +62,7 @@ def _invalid(message: str) -> SchemaError:
 
 
 def check_stored_data(root: IndexReads, after: Schema, write_set: WriteSet) -> None:
-    """Raise ``ConstraintError`` unless the data fits the schema that a write set has made.
+    """Raise ``ConstraintError`` unless the stored data satisfies the new schema ``after``.
 
     This covers new dependent constraints, and the names that a closed schema does not declare.
     """
@@ -81,7 +81,10 @@ def check_stored_data(root: IndexReads, after: Schema, write_set: WriteSet) -> N
 def _affected(
     before: Schema, after: Schema, write_set: WriteSet
 ) -> dict[tuple[str, str | None], list[ConstraintInfo]]:
-    """The labels and types to scan, with their new constraints. None stands for all entities."""
+    """Find what must be scanned after a schema change.
+
+    Maps (entity kind, label or type) to its new constraints. The name None means all entities.
+    """
     found: dict[tuple[str, str | None], list[ConstraintInfo]] = defaultdict(list)
     if after.is_closed and not before.is_closed:
         found[NODE, None], found[RELATIONSHIP, None] = [], []

@@ -1,8 +1,8 @@
 """Checks implied labels, the labels at the ends of relationships, and a closed schema.
 
-Like existence constraints, these hold when a transaction is complete. A check has two phases. The
-first one passes over the steps of a write set, and collects the *suspects*: the entities that a
-step does not show to be valid. The second one judges the suspects by their final states.
+Like existence constraints, these must hold at the end of a transaction. A check has two phases. The
+first goes through the steps of a write set, and collects the *suspects*: the entities whose
+validity does not follow from a step alone. The second checks the final state of each suspect.
 
 Steps contain new states and no deltas, so the result is the same before and after the root applies
 them. Stored entities are checked as the suspects of a write set without steps.
@@ -103,7 +103,10 @@ class Violation(NamedTuple):
         )
 
     def _key_remedy(self, schema: Schema) -> str:
-        """The action that declares the key. ALTER works only on an existing element type."""
+        """Return the ``ALTER CURRENT GRAPH TYPE`` action to suggest for declaring the key.
+
+        The action ALTER works only on an existing element type.
+        """
         if any(schema.element_type(self.entity, name) for name in self.names):
             return "ALTER"
         owner = min(self.names - TOOL_LABELS or self.names)
@@ -146,7 +149,7 @@ def _slices(ids: list[int]) -> Iterable[list[int]]:
 
 
 class _FinalStates:
-    """Answers questions about entities after some steps. Its tables are built on demand."""
+    """Lazily computes the labels, types, nulls and deletions of entities after ``steps``."""
 
     def __init__(self, root: IndexReads, steps: Sequence[Any]) -> None:
         self._root, self._steps = root, steps
@@ -213,7 +216,7 @@ class _FinalStates:
         return found
 
     def written_nulls(self, entity: str, key: str) -> dict[int, bool]:
-        """Whether the last value is null, for each entity to which the steps write a key."""
+        """Map each entity whose property ``key`` is written to whether its final value is null."""
         found: dict[int, bool] = {}
         for step, values in self._written_values.get((entity, key), ()):
             nulls = values.null_mask().tolist() if isinstance(values, Vector) else [values is None]
@@ -227,12 +230,12 @@ class _GraphTypeCheck:
     def __init__(self, root: IndexReads, schema: Schema, steps: Sequence[Any]) -> None:
         self._root, self._schema, self._steps = root, schema, steps
         self._final = _FinalStates(root, steps)
-        self._removed: dict[str, list[int]] = defaultdict(list)  # nodes, by the label they lose
+        self._removed: dict[str, list[int]] = defaultdict(list)  # label -> nodes that lose it
         # The suspects. ``_names`` has them by entity kind, and ``_keys`` by entity kind and
         # property key. ``_ends`` has parallel lists of relationships and their end nodes.
         self._names: dict[str, list[int]] = defaultdict(list)
         self._keys: dict[tuple[str, str], list[int]] = defaultdict(list)
-        self._ends: dict[str, tuple[list[int], list[int]]] = {}  # by the constraint's name
+        self._ends: dict[str, tuple[list[int], list[int]]] = {}  # keyed by constraint name
 
     # ----------------------------------------------------------------- suspects
 

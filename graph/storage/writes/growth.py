@@ -146,7 +146,7 @@ def _copied(ids: IntArray, *tables: CellTable[Any]) -> int:
 def _copied_chunks(ids: IntArray) -> list[int]:
     if len(ids) < _SAMPLE_ROWS:
         return []
-    # A chunk that is deleted entirely does not count, since its copy is dropped at once.
+    # Skip a chunk whose entities are all deleted, since its copy is dropped at once.
     return [part.chunk for part in pieces(ids) if part.length < CHUNK_IDS]
 
 
@@ -219,7 +219,10 @@ def _names_bytes(root: RootState, steps: list[Step]) -> int:
 
 
 def _upkeep_bytes(root: IndexReads, index: Index, step: Step) -> int:
-    """Estimate the bytes that a step adds to a search index, assuming set values are indexed."""
+    """Estimate the bytes that a step adds to a search index.
+
+    A write of an indexed property counts whether or not the entity has an indexed label or type.
+    """
     info = index.info
     values: dict[str, Any] = {}
     match step:

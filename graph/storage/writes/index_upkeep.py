@@ -1,9 +1,9 @@
 """Keeps indexes up to date with writes, and builds and rebuilds them.
 
-Created entities are entered with the values that stand in the operation. For existing ones, the
-keys are read from the root before the change (``entries_before``) and after it
-(``update_entries``). A range index loses the old entry. A search index only notes the ids
-(``search_entries.py``).
+New entities are indexed with the values in the operation that creates them. For existing entities,
+the keys are read from the root before the change (``entries_before``) and after it
+(``update_entries``). A range index replaces the old entry at once. A search index only records the
+changed ids (``search_entries.py``).
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ BUILDING = Building()
 
 
 def new_index(info: IndexInfo) -> Index:
-    """An index of the class that its kind needs, without entries."""
+    """Create an empty index of the right class for ``info.kind``."""
     if info.kind in ORDERED:
         return PathIndex(info) if info.has_paths else RangeIndex(info)
     return _KINDS.get(info.kind, Index)(info)
@@ -109,7 +109,7 @@ def build_index(root: IndexReads, info: IndexInfo, *, hurried: bool = False) -> 
 
 
 def _batches(root: IndexReads, info: IndexInfo, rows: int) -> Iterator[IntArray]:
-    """Yield the members of an index in batches of up to ``rows``."""
+    """Yield the ids of the entities with an index's labels or types, up to ``rows`` at a time."""
     for found in members_of(root, info):
         for start in range(0, len(found), rows):
             yield found[start : start + rows]
@@ -121,7 +121,7 @@ def _enter(root: IndexReads, index: SearchIndex, ids: IntArray, filling: Filling
 
 
 def entries_of(root: IndexReads, index: Index) -> SortedEntries:
-    """Read the entries of a range index from ``root``."""
+    """Build all entries of a range index by scanning ``root``."""
     entries = NO_ENTRIES
     for keys, ids in entry_batches(root, index):
         entries = entries.with_many(keys, ids)
@@ -129,7 +129,7 @@ def entries_of(root: IndexReads, index: Index) -> SortedEntries:
 
 
 def entry_batches(root: IndexReads, index: Index) -> Iterator[tuple[list[bytes], IntArray]]:
-    """Yield the keys that a range index must have, and their ids, in batches."""
+    """Scan ``root``, and yield batches of (index keys, entity ids) for a range index."""
     for ids in members_of(root, index.info) if root.live_max(index) else ():
         yield _without_missing(root.entry_keys(index, ids), ids)
 
@@ -209,9 +209,9 @@ def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntAr
 def _created_keys(
     index: Index, op: CreateNodes | CreateRelationships
 ) -> Iterator[tuple[list[Key | None], IntArray]]:
-    """Yield, in batches, the keys and ids of the index's members that an operation creates.
+    """Yield batches of (index keys, ids) for the entities that ``op`` creates.
 
-    Other threads run between the slices.
+    Other threads can run between the batches.
     """
     names = index.info.top_keys
     if names[0] not in op.properties:
@@ -230,7 +230,7 @@ def _created_keys(
 def enter_new(
     root: IndexReads, indexes: Sequence[Index], owner: int, values: Mapping[str, Any]
 ) -> None:
-    """Enter one new entity in the indexes that concern its labels or type."""
+    """Add one new entity with the properties ``values`` to each of ``indexes``."""
     for index in indexes:
         if index.segmented:
             _note_changes(root, index, owner)
@@ -274,7 +274,7 @@ def replace_entries(
 
 
 def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: Any) -> None:
-    """Change the key of an entity; None stands for no entry."""
+    """Replace an entity's key in a range index. None stands for no entry."""
     if old != new:
         name = index.info.name
         entries = root.ranges[name]
@@ -298,9 +298,9 @@ Before = list[tuple[Index, Any, Any]]
 
 
 def entries_before(root: IndexReads, indexes: Iterable[Index], ids: int | IntArray) -> Before:
-    """The entries of one entity, or of several different ones, that are about to change.
+    """Record the index entries of ``ids`` before a change, for ``update_entries``.
 
-    One entity is handled without NumPy.
+    ``ids`` is an array of distinct ids, or a single id, which is handled without NumPy.
     """
     if isinstance(ids, int):
         return [(i, ids, _held(root, i, ids)) for i in indexes]
@@ -323,7 +323,7 @@ def _held(root: IndexReads, index: Index, ids: int | IntArray) -> Any:
 
 
 def update_entries(root: IndexReads, before: Before) -> None:
-    """Bring the indexes up to date after the change that ``entries_before`` preceded."""
+    """Update the indexes after a change. ``before`` is the result of ``entries_before``."""
     for index, ids, old in before:
         if index.segmented:
             concerned = old | _held(root, index, ids)
@@ -351,7 +351,10 @@ def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:
 
 
 def _note_changes(root: IndexReads, index: Index, ids: int | IntArray) -> None:
-    """Record entities whose change is fully applied, and refresh the index if that is due."""
+    """Mark entities as changed in a search index, and refresh the index if that is due.
+
+    The change must already be fully applied to ``root``.
+    """
     assert isinstance(index, SearchIndex)
     entries = root.searches[index.info.name]
     if not isinstance(ids, np.ndarray):

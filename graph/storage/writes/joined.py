@@ -79,7 +79,7 @@ def may_join(schema: Schema, type_name: str, keys: Collection[str]) -> bool:
 
 
 def unjoined(steps: list[Step]) -> list[Step]:
-    """The steps as they were before ``with_joined_creations``."""
+    """Return ``steps`` with each ``JoinedRelationships`` replaced by its original steps."""
     found: list[Step] = []
     for step in steps:
         found += step.steps if type(step) is JoinedRelationships else [step]

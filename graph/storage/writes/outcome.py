@@ -1,10 +1,11 @@
-"""The final states of the entities in a write set, by which constraints are checked.
+"""Computes the final states of the entities in a write set, for checking constraints.
 
 A write set contains new values, not deltas. So the result is the same before and after the root
 applies it, and a statement applied in steps is checked like one applied at once.
 
-A NumPy call costs as much for one value as for a thousand. So the values of a few entities come as
-lists, and those of many as vectors, in slices between which other threads run.
+A NumPy call costs as much for one value as for a thousand. So the values of a few entities are
+returned as lists. Those of many are returned as vectors, in batches between which other threads can
+run.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ _OF_RELATIONSHIPS = (
     DeleteRelationships,
 )
 
-# The last value that the steps wrote for a label or key, by (entity kind, name) and then by id.
+# Maps (entity kind, label or key), and then an entity id, to the last value that the steps wrote.
 _Said = defaultdict[tuple[str, str], dict[int, Any]]
 
 
@@ -74,7 +75,7 @@ class ConstrainedEntities(Struct):
 
 
 def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[ConstrainedEntities]:
-    """The final states of at least those entities that may newly break a constraint."""
+    """Return the final states of all entities that may now violate a constraint, or a superset."""
     labels, keys, types, relationship_keys = root.schema.guarded
     creations: list[Any] = []
     others: list[Any] = []  # the other steps that affect a constraint
@@ -185,7 +186,7 @@ def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[ConstrainedEnti
 
 
 def _say(said: dict[int, Any], ids: int | IntArray, value: Any) -> None:
-    """Enter a value for one or many entities, or a vector with a value for each."""
+    """Set ``said[id]`` for one id or many. ``value`` is one value for all, or a ``Vector``."""
     if not isinstance(ids, np.ndarray):
         said[ids] = value
         return

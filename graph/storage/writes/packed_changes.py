@@ -1,4 +1,4 @@
-"""The log's form of a small transaction: its changes of single entities, as MessagePack.
+"""The compact log encoding of a small transaction: its single-entity changes as MessagePack.
 
 ::
 
@@ -88,7 +88,7 @@ def unpack(data: bytes) -> tuple[list[Any], tuple[TriggerChange, ...]]:
 
 
 def decode_logged(data: bytes) -> WriteSet:
-    """Decode a write set of the log, in either form. Raises ``CorruptionError``."""
+    """Decode a logged write set, whether MessagePack or columnar. Raises ``CorruptionError``."""
     if not is_packed(data):
         return decode(data)
     steps, triggers = unpack(data)

@@ -120,7 +120,10 @@ def _node_creations(changes: list[NewNode], rows_min: int) -> Iterator[Step]:
 def _relationship_creations(
     changes: list[NewRelationship], rows_min: int, schema: Schema | None = None
 ) -> Iterator[Step]:
-    """Group creations into steps. With ``schema``, a step may mix types and is not encodable."""
+    """Group new relationships into columnar steps.
+
+    If ``schema`` is given, a step may mix relationship types. Such a step cannot be encoded.
+    """
     shapes: dict[Any, list[NewRelationship]] = defaultdict(list)
     for change in sorted(changes, key=_ID):
         shapes[change.type, *change.properties].append(change)

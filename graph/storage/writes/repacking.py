@@ -1,8 +1,9 @@
 """Merges nearly empty chunks into packs, so that storage is proportional to the live entities.
 
-A *survey* walks the chunks of the nodes or of the relationships in order, and merges each run of
-thin neighbours whose entities fit into one chunk (``cells/packing.py``). One merge is a bounded
-step. It changes no id and no contents, so each server packs its own roots when it likes.
+A *survey* scans the chunks of the nodes or of the relationships in order. It merges each run of
+adjacent, nearly empty chunks whose entities fit into one chunk (``cells/packing.py``). Each merge
+does a bounded amount of work. It changes no ids and no contents, so each server schedules packing
+independently.
 
 An entity may be created with an id in the range of a pack: by a long transaction, or by the merge
 of a branch. Its chunk is then taken out of the pack first.
@@ -48,7 +49,7 @@ class _PackingSurvey(NamedTuple):
 
 
 class Repacker:
-    """Packs the successive roots of one database, and remembers how far it has come.
+    """Incrementally merges the nearly empty chunks of one database, resuming where it stopped.
 
     Its state only saves work: any state is correct for any root.
     """
@@ -61,10 +62,10 @@ class Repacker:
     def pack(
         self, root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
     ) -> bool:
-        """Merge thin chunks until ``goes_on`` is false, and return whether any were merged.
+        """Merge nearly empty chunks while ``goes_on()`` is true. Return whether any were merged.
 
-        Only the thread that may change ``root`` may call this. ``thorough`` begins a new survey
-        even if little was deleted. After a ``CorruptionError`` the root is still whole.
+        Only the thread that may change ``root`` may call this. ``thorough`` restarts the scan even
+        if little was deleted. A ``CorruptionError`` leaves the root consistent.
         """
         changed = False
         for of_nodes in (True, False):
@@ -82,7 +83,7 @@ class Repacker:
         return changed
 
     def is_due(self, root: RootState) -> bool:
-        """Whether ``pack`` would begin or continue a survey. This reads no block."""
+        """Whether ``pack`` would begin or continue a scan for chunks to merge. Reads no block."""
         return any(self._due(root, nodes, False).next_chunk is not None for nodes in (True, False))
 
     def _due(self, root: RootState, of_nodes: bool, thorough: bool) -> _PackingSurvey:
@@ -162,9 +163,9 @@ def _candidate(root: RootState, of_nodes: bool, number: int) -> _ChunkRun | None
 
 
 def _runs(root: RootState, of_nodes: bool, start: int) -> Iterator[tuple[list[int], int]]:
-    """Yield the chunks to merge next, if any, and the chunk at which the survey can be resumed.
+    """Yield (chunks to merge, chunk number at which the scan can resume).
 
-    The caller must merge them before it asks for more.
+    The list may be empty. The caller must merge its chunks before advancing the iterator.
     """
     entities, run = _entities(root, of_nodes), _ChunkRun()
     order = sorted({*entities.order(), *entities.packing.packs})
@@ -202,9 +203,9 @@ def pack_chunks(root: RootState, of_nodes: bool, numbers: list[int]) -> None:
 
 
 def make_slots(root: RootState, of_nodes: bool, new_ids: IntArray) -> None:
-    """Take the chunks of ids that are about to be created out of their packs.
+    """Make room for ``new_ids`` by unpacking the chunks that they fall into.
 
-    Afterwards each of these ids is its own slot. A root in which this fails must be dropped.
+    Afterwards the slot of each new id equals the id. If this fails, the root must be discarded.
     """
     packing = _entities(root, of_nodes).packing
     if not packing.stop or new_ids.min() >= packing.stop:
@@ -218,7 +219,7 @@ def make_slots(root: RootState, of_nodes: bool, new_ids: IntArray) -> None:
 
 
 def unpack_all(root: RootState) -> Iterator[None]:
-    """Make each id its own slot again, as earlier releases need it. Yields after each pack."""
+    """Undo all packing, so that slots equal ids, for older releases. Yields after each pack."""
     for of_nodes in (True, False):
         for pack in _entities(root, of_nodes).packing.packs.values():
             _relocate(root, of_nodes, range(pack.first, pack.last + 1), [])
@@ -226,7 +227,9 @@ def unpack_all(root: RootState) -> Iterator[None]:
 
 
 def _relocate(root: RootState, of_nodes: bool, numbers: range, packs: list[Pack]) -> None:
-    """Replace the packs in a range of chunks, and move everything that lies there."""
+    """Replace the packs in the chunks ``numbers``, and move cells and adjacency to the new
+    slots.
+    """
     old = _entities(root, of_nodes).packing
     relocation = Relocation(old, old.replaced(numbers, packs), numbers)
     if of_nodes:

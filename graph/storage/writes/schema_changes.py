@@ -168,7 +168,10 @@ def _ranges_after(
     known: MutableMapping[str, SortedEntries],
     is_checked: bool,
 ) -> MutableMapping[str, SortedEntries]:
-    """The entries of the range indexes after an operation. Raises ``ConstraintError``."""
+    """Return the entries of all range indexes after the schema operation ``op``.
+
+    Raises ``ConstraintError`` if the data violates a new uniqueness constraint.
+    """
     before, after = schemas
     if isinstance(op, DropIndex | DropConstraint):
         if op.name not in known or op.name in after.indexes:
@@ -278,7 +281,7 @@ def _create_constraint(
 
 
 def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstraint) -> bool:
-    """Whether a constraint need not be created. Raises ``SchemaError`` on a clash."""
+    """Whether IF NOT EXISTS skips this constraint. Raises ``SchemaError`` on any other clash."""
     same = [
         other
         for other in schema.rules_on([(info.entity, info.label)])

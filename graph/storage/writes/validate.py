@@ -1,10 +1,10 @@
 """Validates a write set against a root, without changing anything.
 
-The write set is validated by its outcome: after all of it, no relationship dangles, no constraint
-is broken (``constraints.py``). So a transaction may delete a node before its relationships. Each
-operation must besides find what it refers to: an entity that is alive in the root or created
-earlier in the write set. A transaction that ran on an older root may fail here, because the entity
-is gone (``ConflictError``: retry) or a key is taken (``ConstraintError``).
+There are two checks. The *outcome* must have no dangling relationship and violate no constraint
+(``constraints.py``). Only the final state counts, so a transaction may delete a node before its
+relationships. Each operation's *references* must be to entities that exist in the root or were
+created earlier in the write set. A transaction that ran on an older root may fail here, because an
+entity is gone (``ConflictError``: retry) or a key is taken (``ConstraintError``).
 
 Every server checks the references when it applies a write set. Only the leader checks the outcome.
 """
@@ -100,8 +100,8 @@ class _Ids(Struct):
 
     what: str
     stored: Bitmap | RelationshipTable
-    singles: set[int] = set()  # created one by one
-    arrays: list[IntArray] = []  # created by operations
+    singles: set[int] = set()  # ids created by single-entity steps
+    arrays: list[IntArray] = []  # ids created by columnar steps
     # Ids that were referenced before any creation, which ``finish`` looks up together.
     needed: list[IntArray] = []
     _needed_count: int = 0
@@ -174,7 +174,7 @@ class _Ids(Struct):
 
 
 def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
-    """The nodes that a write set deletes, and that keep a relationship, old or new."""
+    """Return the nodes that a write set deletes although they would still have a relationship."""
     if (changes := write_set.entity_changes) is None:
         operations = write_set.operations
         nodes, gone = _ids_of(operations, DeleteNodes), _ids_of(operations, DeleteRelationships)

@@ -1,7 +1,7 @@
 """The base class of the vectors of lists, maps and paths.
 
-Each is an OBJECT vector that holds other vectors, and makes its objects when somebody reads
-``data``. So code that does not know the class sees the usual values.
+Each is an OBJECT vector that stores its contents in child vectors, and builds Python objects only
+when ``data`` is read. So code that is unaware of these classes sees ordinary values.
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ from rayft.graph.values.vector import BoolArray, ObjectArray, Vector
 
 __all__ = ["MATRIX_WIDTHS", "FloatLists", "float_lists", "packed_lists"]
 
-# The lengths of the lists that a matrix may hold. The store packs no shorter ones.
+# The list lengths that may be stored as a matrix. The store keeps shorter lists as Python lists.
 MATRIX_WIDTHS: Final = range(8, LIST_LENGTH_MAX + 1)
 
 

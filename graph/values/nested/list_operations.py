@@ -108,7 +108,10 @@ def lists_by_group(
 
 
 def sliced(lists: ListVector, starts: IntArray | int, stops: IntArray | int) -> ListVector | None:
-    """``list[start..stop]`` of each list, where negative positions count from its end."""
+    """Evaluate ``list[start..stop]`` for each row. Negative positions count from the end.
+
+    Returns None if that would copy more than ``COPIED_ELEMENTS_MAX`` elements.
+    """
     sizes = lists.sizes
     first, end = ((np.where(at < 0, sizes, 0) + at).clip(0, sizes) for at in (starts, stops))
     counts = np.maximum(end - first, 0)

@@ -57,7 +57,10 @@ class FlatLists(ListTable):
     def __init__(
         self, sizes: IntArray, elements: Vector, check: Callable[[], None] | None = None
     ) -> None:
-        """``check`` is the bound method by which a statement's budget checks the deadline."""
+        """Split ``elements`` into lists of the given ``sizes``.
+
+        ``check`` is the bound method of a statement's budget that checks the deadline.
+        """
         self.sizes, self.starts = sizes, sizes.cumsum() - sizes
         (self.elements,), self.vector_count = shallow([elements])
         self._made: tuple[ObjectArray, BoolArray] | None = None
@@ -115,9 +118,9 @@ def _values(vector: Vector) -> list[Any]:
 
 
 class ObjectLists(ListTable):
-    """Lists as objects. Lists of floats may still be the arrays that the store keeps them in.
+    """A table of lists that are Python objects. Float lists may stay in the store's arrays.
 
-    To make a Python list of an embedding takes ten times as long as to compare it with another.
+    Converting an embedding to a Python list takes ten times as long as comparing it with another.
     """
 
     __slots__ = ("values",)

@@ -114,7 +114,7 @@ class ListVector(NestedVector):
             yield owners, self.table.read(self.numbers[rows], offsets, counts)
 
     def distinct(self) -> tuple[ListVector, IntArray]:
-        """Return each list that the rows refer to once, and each row's index among those."""
+        """Deduplicate rows by list number. Return the distinct lists, and each row's index."""
         if self.present is None:
             numbers, places = distinct_codes(self.numbers)
             return ListVector(numbers, self.table), places

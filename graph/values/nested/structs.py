@@ -1,4 +1,4 @@
-"""Values of one shape, with a vector for each field, as Arrow's struct arrays have them.
+"""Columns of values with a common shape, stored as one vector per field like Arrow's structs.
 
 These are maps with the same keys, lists that a literal has made, and paths. Each field keeps its
 own kind, so ``[n.name, n.age]`` is still a column of dictionary-encoded strings and one of
@@ -82,7 +82,7 @@ class StructVector(NestedVector):
         return type(self)(fields, self.keys, ~missing if missing.any() else None)
 
     def _split(self, value: Any) -> Iterable[Any] | None:
-        """The fields of one value; None if it has another shape."""
+        """Split a Python value into its fields; None if it does not have this vector's shape."""
         raise NotImplementedError
 
     def _concat(self, vectors: Sequence[Vector]) -> Vector:
@@ -102,7 +102,7 @@ class MapVector(StructVector):
     __slots__ = ()
 
     def get(self, key: str) -> Vector:
-        """``map.key`` of each map."""
+        """Evaluate ``map.key`` for each row."""
         if key not in self.keys:
             return Vector.nulls(Kind.OBJECT, len(self))
         return self.field(self.keys.index(key))
@@ -116,7 +116,7 @@ class MapVector(StructVector):
 
 
 class TupleVector(StructVector):
-    """Lists of one size, with a field for each position."""
+    """A column of equally long lists, stored as one vector for each list position."""
 
     __slots__ = ()
 
