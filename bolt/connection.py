@@ -497,7 +497,7 @@ class ServerConnection:
             self._streams.clear()
 
     def _defunct(self, error: RemoteProtocolError) -> RemoteProtocolError:
-        """Close permanently; give ``error`` the bytes that tell the client why."""
+        """Mark the connection DEFUNCT, and set ``error.farewell`` to any FAILURE to send."""
         if self._state is not States.HANDSHAKE and error.sends_failure:
             error.farewell = encode_message(Failure(error.code, error.message), self.dialect)
         self._clean = False

@@ -43,10 +43,10 @@ SMALL_INTEGERS = 0x4000
 
 
 def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialect) -> bytes:
-    """RECORD messages for ``count`` rows given as columns, framed and ready for the socket.
+    """Encode ``count`` rows, given as columns, into framed RECORD messages.
 
     A column may be a list or a NumPy array; its values are the engine's. Raises ``EncodingError``
-    if a value has no form in PackStream; no bytes exist then.
+    if a value cannot be represented in PackStream.
     """
     if count == 1:
         # Small statements usually return one row, for which packing by columns gains nothing.
@@ -114,7 +114,7 @@ def _heads(columns: int) -> tuple[bytes, ...]:
 
 
 def encode_message(message: Success | Failure | Ignored, dialect: Dialect) -> bytes:
-    """One summary message, framed. Raises ``EncodingError`` for metadata that cannot be sent."""
+    """Encode and frame SUCCESS, FAILURE or IGNORED. Raises ``EncodingError`` for bad metadata."""
     if type(message) is Success:
         return frame(_SUCCESS + packer_for(dialect).pack(message.metadata))
     if type(message) is Failure:
@@ -146,10 +146,10 @@ def encode_request(tag: RequestTag, *fields: bytes, then: bytes = b"") -> bytes:
 def decode_parameters(
     raw: bytes, dialect: Dialect, limits: Limits = AUTHENTICATED
 ) -> dict[str, Any]:
-    """A query's parameters as values of the engine.
+    """Decode a query's packed parameters into values of the engine.
 
     ``raw`` is ``Run.parameters``, or any PackStream map. Raises ``ParameterError`` for structures
-    that cannot be parameters and ``PackStreamError`` for bytes that are no such map.
+    that cannot be parameters and ``PackStreamError`` if the bytes are not a map.
     """
     value, end = unpack(raw, 0, limits, parameter_hook(dialect))
     if type(value) is not dict or end != len(raw):
@@ -158,7 +158,7 @@ def decode_parameters(
 
 
 def unpack_message(body: bytes, dialect: Dialect) -> Success | Failure | Ignored | Record:
-    """One message from a server, unframed. Raises ``PackStreamError`` or ``ParameterError``."""
+    """Decode one unframed response. Raises ``PackStreamError`` or ``ParameterError``."""
     hook = graph_hook(dialect)
 
     def message_hook(tag: int, fields: list[Any]) -> Any:

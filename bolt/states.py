@@ -1,4 +1,4 @@
-"""The server's states, as a table.
+"""The state machine of a Bolt connection on the server's side, as a transition table.
 
 A connection is in one state; a request is legal in some of them, and its summary response decides
 the next state. That is all in ``_TABLE``: (state, request) -> state after SUCCESS, state after
@@ -11,7 +11,7 @@ states applies:
   READY on becomes INTERRUPTED (as soon as the request being carried out is answered, whatever the
   answer). When it is *reached* in the queue, it is answered and leads to READY;
 * GOODBYE leads to DEFUNCT from anywhere and is not answered;
-* a request with wrong fields leads to FAILED from READY and all states behind it.
+* a request with wrong fields leads to FAILED from READY and all later states.
 
 ::
 
@@ -76,7 +76,7 @@ _R = RequestTag
 
 @dataclass(frozen=True, slots=True)
 class StateTransition:
-    """The states after a request. ``more`` is None for requests without ``has_more``."""
+    """The next state after SUCCESS, FAILURE, or SUCCESS with ``has_more`` (None if impossible)."""
 
     success: States
     failure: States

@@ -134,7 +134,7 @@ _ALWAYS = frozenset({AUTHORIZATION_EXPIRED, NOT_A_LEADER, FORBIDDEN_ON_READ_ONLY
 
 
 def retryable(code: str) -> bool:
-    """Whether a driver runs a managed transaction again that failed with ``code``."""
+    """Whether drivers retry a managed transaction that has failed with ``code``."""
     if code in _NEVER:
         return False
     return code in _ALWAYS or code.startswith("Neo.TransientError.")
@@ -281,7 +281,7 @@ _PLACE = re.compile(r"\(line (\d+), column (\d+) \(offset: (\d+)\)\)")
 
 
 def gql_failure(code: str, message: str, detail: str = "") -> dict[str, Any]:
-    """FAILURE's metadata from Bolt 5.7 on; ``detail`` is openCypher's name of the error."""
+    """Build FAILURE's metadata for Bolt 5.7 and later. ``detail`` is openCypher's error name."""
     classification = {"ClientError": "CLIENT_ERROR", "TransientError": "TRANSIENT_ERROR"}.get(
         code.split(".")[1] if code.count(".") == 3 else "", "DATABASE_ERROR"
     )

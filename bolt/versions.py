@@ -19,7 +19,8 @@ from typing import NamedTuple
 
 __all__ = ["COLUMNS_PATCH", "PREFERENCE", "PROTOCOLS", "Dialect", "Protocol"]
 
-# With this in HELLO's ``patch_bolt`` a client of the newest version asks for ``Dialect.columns``.
+# The value in HELLO's ``patch_bolt`` that requests columnar results (``Dialect.columns``). It works
+# only with the newest protocol version.
 COLUMNS_PATCH = "rayft.columns"
 
 

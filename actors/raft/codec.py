@@ -1,4 +1,4 @@
-"""Wire form of peer messages: our own, versioned, checked at every byte.
+"""The versioned wire format of Raft's peer messages. Decoding validates its input strictly.
 
     version u8 | type u8 | term u64 | sender u32 | receiver u32 | body        (big-endian)
 
@@ -15,11 +15,11 @@
     SnapshotReply                 index u64, snapshot_term u64, offset u64
     TimeoutNow                    last_index u64                               (version 2)
 
-A message goes out in the oldest version that can say it, so that servers of version 1 understand
-all but a transfer of leadership (TimeoutNow, and a VoteRequest whose ``transfer`` is set) and
-requests for a lease. Indexes of entries are not sent: they follow ``previous_index``. There is no
-checksum, because the transport has one. Decoding reads nothing twice, never recurses, and allocates
-in proportion to the bytes that are there, never to a length that they declare.
+A message goes out in the oldest version that can represent it, so that servers of version 1
+understand all but a transfer of leadership (TimeoutNow, and a VoteRequest whose ``transfer`` is
+set) and requests for a lease. Indexes of entries are not sent: they follow ``previous_index``.
+There is no checksum, because the transport has one. Decoding reads nothing twice, never recurses,
+and allocates in proportion to the bytes that are there, never to a length that they declare.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from rayft.actors.raft.messages import (
 
 __all__ = ["WIRE_VERSION", "CodecError", "decode", "encode"]
 
-# The newest version; all from 1 on are read.
+# The newest wire version. All versions from 1 up to it can be decoded.
 WIRE_VERSION = 3
 
 # A message's type number on the wire is its index in this tuple, so only append to it.
@@ -79,7 +79,7 @@ _KINDS = tuple(EntryKind)
 
 
 def encode(message: PeerMessage) -> bytes:
-    """The message in wire form.
+    """Encode a peer message, in the oldest wire version that can represent it.
 
     Raises:
         KeyError: not a peer message.
@@ -156,7 +156,7 @@ def _encode_append(header: bytes, message: Append) -> bytes:
 
 
 def decode(data: bytes) -> PeerMessage:
-    """The message that ``encode`` made these bytes from.
+    """Decode a peer message: the inverse of ``encode``.
 
     Raises:
         CodecError: another version, an unknown type, or bytes that are missing, left over or out

@@ -30,9 +30,9 @@ class CoreConfig:
 
     # This server's id: positive, and never used again for a server with another history.
     server_id: int
-    # Ids of the servers that vote while neither log nor snapshot holds a membership. A server that
-    # is not among them (they may be none at all) is passive: it follows whoever leads, until the
-    # log makes it a member.
+    # The initial voters, which apply until the log or a snapshot holds a membership. The tuple may
+    # be empty. A server that is not listed is passive: it follows any leader until the log makes it
+    # a member.
     voters: tuple[int, ...]
     # A follower that hears nothing for a time drawn from [min, max] campaigns (paper, 5.2).
     election_timeout_min_ms: int = 750

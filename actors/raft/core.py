@@ -80,7 +80,7 @@ class RaftCore:
     def __init__(
         self, config: CoreConfig, restored: Restored, random: Randomness, now_ms: int
     ) -> None:
-        """Begin as a follower with what the disk held.
+        """Start as a follower, from the ``restored`` persistent state.
 
         ``now_ms`` is a reading of the clock that all later times come from.
 
@@ -107,10 +107,10 @@ class RaftCore:
             self._state.now_ms = now_ms
 
     def step(self, message: Message) -> None:
-        """Take one message.
+        """Process one message from a peer or from the local server.
 
         Raises:
-            AssertionError: the own server broke its part of the contract.
+            AssertionError: the local server broke its part of the contract.
         """
         self.steps += 1
         kind = type(message)
@@ -212,7 +212,7 @@ class RaftCore:
 
     @property
     def log(self) -> RaftLog:
-        """The log in memory; to be read only."""
+        """The in-memory log. Callers must not modify it."""
         return self._state.log
 
     @property

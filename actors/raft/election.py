@@ -8,9 +8,9 @@ term, the second time with a shorter log and the first time's votes.
 The newest membership in a server's own log defines the voters. Servers answer requests of anyone: a
 candidate may know a newer membership than they do (dissertation, 4.2.2).
 
-A server that has lost entries to damage may have acknowledged them. It knows how far its log can
-have reached, its *floor*, and helps to elect nobody whose log ends below that, not even itself. So
-it refuses every vote that it would have refused with its whole log.
+A server that has lost entries to damage may have acknowledged them. It records an upper bound on
+where its log ended, its *floor*, and votes for no candidate whose log ends below that, not even for
+itself. So it refuses every vote that it would have refused with its whole log.
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ def _result(state: State) -> VoteResult:
 
 
 def own_vote_persisted(state: State) -> None:
-    """A write completed: if it holds this candidate's vote for itself, the vote counts."""
+    """Count this candidate's vote for itself, once a completed write has made it durable."""
     if state.role is Role.CANDIDATE and state.persistence.durable == HardState(
         state.term, state.id
     ):
@@ -147,7 +147,7 @@ def _count_vote(state: State, voter: int, *, granted: bool) -> None:
 
 
 def in_lease(state: State) -> bool:
-    """Whether a live leader makes requests for votes pointless (dissertation, 4.2.3).
+    """Whether to ignore vote requests because a leader is alive (dissertation, 4.2.3).
 
     Also true while this server's promise for a read lease lasts, even if the leader has died.
     """
@@ -171,7 +171,7 @@ _HURRIED_CAMPAIGNS = 8
 
 
 def leader_down(state: State, peer: int) -> None:
-    """The process of ``peer`` has ended: if it led, campaign soon, and again soon if that fails.
+    """Handle the death of ``peer``. If it was the leader, shorten the next election timeouts.
 
     The delay grows with the number of surviving voters that have a lower id, so that they do not
     all campaign at once. A false report costs an election at most.
@@ -247,7 +247,7 @@ def handle_pre_vote_request(state: State, message: PreVoteRequest) -> None:
 
 
 def handle_pre_vote_reply(state: State, message: PreVoteReply) -> None:
-    """Count a pre-vote; grants are for the term after this one."""
+    """Count a pre-vote. A grant counts only if it is for the next term."""
     if state.role is not Role.PRE_CANDIDATE:
         return
     if message.granted and message.term != state.term + 1:

@@ -218,7 +218,7 @@ def handle_snapshot_skipped(state: State, message: SnapshotSkipped) -> None:
 
 
 def handle_snapshot_restored(state: State, message: SnapshotRestored) -> None:
-    """The installed snapshot takes the place of the whole log."""
+    """Reset the log after a snapshot from the leader has been installed, and acknowledge it."""
     installing = state.installing
     mark = SnapshotMark(message.index, message.term)
     assert installing is not None, f"{message}: no snapshot is being installed"

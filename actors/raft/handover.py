@@ -1,10 +1,10 @@
 """Handing leadership over (dissertation, 3.10): before a clean stop, on request, after removal.
 
 The leader takes no more proposals, waits until its chosen successor has the whole log, and tells it
-to campaign at once (TimeoutNow); ``election.py`` has the receiver's part. The request for votes
-says that the leader wants it, so that nobody's lease stands in its way, and the old leader steps
-down because of the higher term. If nothing comes of it within an election time-out, the leader goes
-on as before; a delayed TimeoutNow is ignored if the receiver's log has grown since.
+to campaign at once (TimeoutNow); ``election.py`` has the receiver's part. The vote request is
+marked as a transfer, so voters disregard their leases, and the old leader steps down because of the
+higher term. If the transfer does not complete within an election time-out, the leader goes on as
+before; a delayed TimeoutNow is ignored if the receiver's log has grown since.
 
 A witness has no state to serve from. It leads only when the others lack entries that it has, and
 hands over to the first follower that has caught up (``relinquish``). It takes no proposals, so it
@@ -46,7 +46,7 @@ def handle_transfer(state: State, message: TransferLeadership) -> None:
 
 
 def leave(state: State, leadership: Leadership) -> None:
-    """This leader has no vote any more: hand over to the best voter, and step down."""
+    """Hand leadership to the best voter and step down, as this leader is no longer a voter."""
     target = _best_successor(state, leadership)
     if target:
         leadership.handover = _handover(state, target, None)

@@ -176,7 +176,10 @@ def handle_propose(state: State, message: Propose) -> None:
 
 
 def advance_commit(state: State) -> None:
-    """Commit what a majority holds durably, if it is of this term (paper, 5.4.2, figure 8)."""
+    """Advance the commit index to the last entry that is durable on a majority.
+
+    That entry must belong to the current term (paper, 5.4.2 and figure 8).
+    """
     leadership = state.leadership
     assert leadership is not None
     log = state.log
@@ -228,7 +231,7 @@ def handle_append_reply(state: State, message: AppendReply) -> None:
 
 
 def handle_heartbeat_reply(state: State, message: HeartbeatReply) -> None:
-    """The follower lives: confirm reads, and see whether something sent to it was lost."""
+    """Record a follower's heartbeat reply: renew the lease, confirm reads, detect lost Appends."""
     progress = _heard(state, message.sender)
     leadership = state.leadership
     if progress is None or leadership is None:

@@ -37,7 +37,7 @@ __all__ = ["ENTRY_OVERHEAD_BYTES", "UNKNOWN_TERM", "Configuration", "RaftLog"]
 # The overhead per entry, in memory and on the wire, which counts towards all byte limits.
 ENTRY_OVERHEAD_BYTES = 64
 
-# Term of an index that the log does not have; equal to no term.
+# The result of ``term_at`` for an index that is not in the log. It equals no real term.
 UNKNOWN_TERM = -1
 
 _NOBODY = Membership((), 0)
@@ -81,11 +81,11 @@ class RaftLog:
     )
 
     def __init__(self, restored: Restored, bootstrap: Membership = _NOBODY) -> None:
-        """Begin with what the disk held; ``bootstrap`` is in force while that has no membership.
+        """Load the ``restored`` log. ``bootstrap`` is the membership to use if it contains none.
 
         Raises:
-            ValueError: the entries do not follow the snapshot, their terms fall, or one that should
-                be a membership is none.
+            ValueError: the entries do not follow the snapshot, their terms decrease, or a CONFIG
+                entry is invalid.
         """
         mark = restored.snapshot
         self._bootstrap = bootstrap
@@ -138,7 +138,7 @@ class RaftLog:
         return UNKNOWN_TERM
 
     def entry(self, index: int) -> Entry:
-        """The entry at ``index``, which must be here."""
+        """The entry at ``index``, which must exist and not be compacted."""
         assert self.base_index < index <= self.last_index, index
         return self._entries[index - self.base_index - 1]
 
@@ -157,7 +157,7 @@ class RaftLog:
 
     @property
     def byte_count(self) -> int:
-        """Bytes of all entries here."""
+        """The total size of the entries in memory."""
         return self._offset(self.last_index) - self._base_offset
 
     def _offset(self, index: int) -> int:
@@ -204,7 +204,7 @@ class RaftLog:
     # Changing
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Add entries at the end; they must follow it.
+        """Append entries, the first of which must have the index ``last_index + 1``.
 
         Raises:
             CodecError: a CONFIG entry holds no membership; nothing was added. (What peers send
@@ -269,7 +269,7 @@ class RaftLog:
         self.applied_index = max(self.applied_index, index)
 
     def take_unwritten(self) -> tuple[Entry, ...]:
-        """Entries not handed out for writing yet; they count as handed out from now on."""
+        """Return the entries that still need to be written, and mark them as handed out."""
         if self.written_index == self.last_index:
             return ()
         entries = tuple(self._entries[self.written_index - self.base_index :])

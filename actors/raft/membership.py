@@ -1,4 +1,4 @@
-"""Who belongs to a cluster and in what role: a value, its stored form, and what makes it sound.
+"""A cluster's membership: its servers and their roles, with encoding and validation.
 
 A membership is the content of a CONFIG entry. The one in force is the newest in a server's log,
 committed or not (dissertation, 4.1), so it changes when an entry is appended and falls back when
@@ -113,14 +113,14 @@ class Membership:
         return tuple(member.server_id for member in self.members)
 
     def get(self, server_id: int) -> MemberEntry | None:
-        """The member of that id, if it is one."""
+        """Return the member with this id, or None."""
         for member in self.members:
             if member.server_id == server_id:
                 return member
         return None
 
     def validate(self) -> None:
-        """Check every rule that a stored membership keeps.
+        """Check the invariants of a stored membership.
 
         Raises:
             ValueError: names the member, what is wrong with it and what would be right.
@@ -160,7 +160,7 @@ class Membership:
                 "a joining server can replace another, and the replaced one must be a member"
             )
 
-    # Changing, by one server each
+    # Single-server changes
 
     def with_added(self, member: MemberEntry) -> Membership:
         """Return this membership with a new member."""
@@ -194,7 +194,7 @@ class Membership:
     # Stored form
 
     def encode(self) -> bytes:
-        """Stored form; the data of a CONFIG entry."""
+        """Encode the membership as the data of a CONFIG entry."""
         parts = [_HEAD.pack(_VERSION, self.last_used_id, len(self.members))]
         for member in self.members:
             address = member.address.encode()
@@ -205,7 +205,7 @@ class Membership:
 
     @classmethod
     def decode(cls, data: bytes) -> Membership:
-        """The membership that ``encode`` made these bytes from.
+        """Decode and validate a membership: the inverse of ``encode``.
 
         Raises:
             CodecError: another version, bytes missing or left over, or not a sound membership.

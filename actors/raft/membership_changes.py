@@ -3,8 +3,8 @@
 One server is added, removed or given another role at a time, by an entry that holds the whole new
 membership and is in force as soon as it is appended. What makes that safe:
 
-* The next change begins only when the one before is committed, so that each two memberships that
-  can be in use at once differ by one server, and their majorities meet.
+* The next change begins only when the one before is committed, so that any two memberships that can
+  be in use at once differ by one server, and their majorities overlap.
 * A leader changes nothing before its own first entry is committed. Otherwise two leaders, each
   with a change of its own that the other one has not seen, could both find a majority (the bug
   published after the dissertation).

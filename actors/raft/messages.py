@@ -75,7 +75,7 @@ class EntryKind(IntEnum):
 
 
 class Entry(NamedTuple):
-    """One log entry. A named tuple, not a dataclass: it is made a thousand times in a batch."""
+    """One log entry. It is a named tuple for speed, since a batch may create a thousand."""
 
     index: int  # type: ignore[assignment]  # hides tuple.index, which nobody needs here
     term: int
@@ -125,7 +125,7 @@ class VoteRequest:
 
 @dataclass(frozen=True, slots=True)
 class VoteReply:
-    """Answer to VoteRequest; leaves only when term and vote are durable."""
+    """The reply to a VoteRequest. It is sent only after the term and the vote are durable."""
 
     term: int
     sender: int
@@ -148,7 +148,7 @@ class Append:
 
 @dataclass(slots=True)
 class AppendReply:
-    """Answer to Append; leaves only when what it says is durable.
+    """The reply to an Append. It is sent only after the state that it reports is durable.
 
     ``success``: the sender's log equals the leader's up to ``index``; the hints are 0.
     Otherwise ``index`` is the refused ``previous_index`` (0: the Append was of an old term), and
@@ -254,7 +254,7 @@ class Tick:
 
 @dataclass(slots=True)
 class Propose:
-    """Append these entries, next to one another, if this server leads.
+    """A request to append ``payloads`` as consecutive entries, if this server is the leader.
 
     ``token`` is the caller's; it comes back in ``Ready.proposed`` or ``Ready.refused``.
     ``more_follows``: another proposal is expected soon, whose Append can tell the followers that
@@ -348,7 +348,7 @@ class ReadIndex:
 
 @dataclass(slots=True)
 class Persisted:
-    """The Ready of this sequence, and all before it, are durable."""
+    """The event that the writes of all Readys up to number ``sequence`` are durable."""
 
     sequence: int
 

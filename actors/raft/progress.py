@@ -94,7 +94,7 @@ class Progress:
 
     @property
     def inflight_messages(self) -> int:
-        """Appends with entries not answered yet."""
+        """The number of unacknowledged Appends that carry entries."""
         return len(self._inflight)
 
     def is_silent(self, now_ms: int, config: CoreConfig) -> bool:
@@ -138,7 +138,7 @@ class Progress:
         self.transfer = None
 
     def sent_entries(self, last_index: int, size_bytes: int) -> None:
-        """An Append with entries went out; the next one follows it optimistically."""
+        """Record a sent Append as in flight, and optimistically advance ``next_index``."""
         assert self.state is ProgressState.REPLICATE
         self._inflight.append((last_index, size_bytes))
         self.inflight_bytes += size_bytes

@@ -1,4 +1,4 @@
-"""Majority arithmetic: the one place that knows how many are enough."""
+"""Quorum arithmetic: majority sizes, majority values and election results."""
 
 from __future__ import annotations
 

@@ -31,12 +31,12 @@ class ReadQueue:
 
     @property
     def has_fresh(self) -> bool:
-        """Whether reads wait for a batch."""
+        """Whether any reads have not been assigned to a batch yet."""
         return bool(self._fresh)
 
     @property
     def rounds(self) -> int:
-        """Batches under way."""
+        """The number of read batches that wait for confirmation by a heartbeat round."""
         return len(self._batches)
 
     def add(self, token: int) -> None:

@@ -180,7 +180,7 @@ class Restored:
     ``entries`` follow ``snapshot`` without a gap. ``membership`` is what is stored with the
     snapshot; None if there is no snapshot, or no CONFIG entry came before its end. Everything up to
     ``committed`` is committed; more may be. ``committed`` is 0 if nothing is known beyond the
-    snapshot. ``floor`` is at least where the log ended before it lost entries to damage
+    snapshot. ``floor`` is an upper bound on where the log ended before it lost entries to damage
     (``election.py``).
     """
 
@@ -296,7 +296,7 @@ class RaftStatus:
     log_bytes: int
     uncommitted_bytes: int
     pending_reads: int
-    # Messages of peers that were malformed or impossible.
+    # The number of peer messages that were dropped as malformed or impossible.
     dropped: int
     # True between the last chunk of a received snapshot and SnapshotRestored.
     installing: bool
@@ -305,7 +305,7 @@ class RaftStatus:
     membership_committed: bool
     # See SoftState.
     removed: bool
-    # Whom a leader is handing over to; 0: nobody.
+    # The target of a leadership transfer in progress, or 0.
     transferring_to: int
     # On a leader: the progress of each other member, and briefly of those just removed.
     progress: tuple[ProgressStatus, ...]

@@ -8,8 +8,9 @@ silent, too. Neither is a reason for an election:
   time, and must not do it for a server that is dead or stopped (``gateway/cluster/vouching.py``).
 * **It does not count the time that it lost** (``Stalled``) against others, or against its disk.
 
-Both only put off time-outs, on which Raft's safety does not rest. Neither confirms a read, and
-neither extends a lease: a leader that was stalled may have been replaced meanwhile.
+Both mechanisms only postpone timeouts, and Raft's safety does not depend on timeouts. Neither
+confirms a read, and neither extends a lease: a leader that was stalled may have been replaced
+meanwhile.
 """
 
 from __future__ import annotations

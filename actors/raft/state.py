@@ -1,8 +1,8 @@
 """The mutable state of a core and the transitions that every role shares.
 
-``election.py``, ``follower.py`` and ``leader.py`` are functions over this state, one file a
-concern; ``core.py`` is the entry point. Nothing here sends, writes or waits: outgoing things pile
-up in lists until the next Ready takes them.
+``election.py``, ``follower.py`` and ``leader.py`` are functions over this state, with one file per
+concern; ``core.py`` is the entry point. Nothing here sends, writes or waits: output accumulates in
+lists until the next Ready takes them.
 """
 
 from __future__ import annotations
@@ -100,7 +100,7 @@ class Leadership:
 
 
 class Receiving:
-    """A snapshot that is arriving from ``sender``; ``offset`` bytes of it were taken."""
+    """An incoming snapshot from ``sender``, of which ``offset`` bytes have been accepted."""
 
     __slots__ = ("mark", "offset", "sender", "total")
 

@@ -104,7 +104,7 @@ def _send_chunk(
 
 
 def handle_chunk_read(state: State, message: SnapshotChunkRead) -> None:
-    """Send what the server has read, if it is what the follower needs next."""
+    """Send a snapshot chunk that was read from disk, if it is the one the follower needs next."""
     found = _transfer(state, message.peer)
     if found is None:
         return

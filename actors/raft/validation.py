@@ -1,7 +1,7 @@
-"""Which peer messages are possible at all, whatever state the receiver is in.
+"""Stateless validation of peer messages.
 
-A peer may be of another version, damaged or hostile. What does not pass here is dropped and
-counted before any other code sees it, so that the assertions behind it mean a bug of our own.
+A peer may run another version, or be faulty or hostile. Invalid messages are dropped and counted
+before any other code sees them, so a failed assertion in the core always means a local bug.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from rayft.actors.raft.messages import (
 
 __all__ = ["NUMBER_MAX", "is_possible"]
 
-# Terms, indexes, offsets and contexts stay below this, so that adding to one never leaves 64 bits.
+# The upper bound on terms, indexes, offsets and contexts, so that additions never overflow 64 bits.
 NUMBER_MAX = 1 << 62
 
 _CONFIG = EntryKind.CONFIG

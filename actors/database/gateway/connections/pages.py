@@ -1,20 +1,20 @@
 """Answers plain HTTP requests on the Bolt port.
 
-GET /              for a browser the page for queries (``web_files.py``); for others where Bolt and
-                   the Query API are, as Neo4j's port for HTTP says it
+GET /              for browsers, the web page (``web_files.py``); for other clients, the URLs of
+                   Bolt and the Query API, in the format of Neo4j's discovery document
 GET /health/...    whether to send clients here, for load balancers
 GET /metrics       numbers for Prometheus: ``metrics.py``
 
 A load balancer may ask whether to send clients here. The gateway answers::
 
-    GET /health/alive     it answers at all
-    GET /health/ready     it takes queries: it is not about to end, and knows who could answer them
+    GET /health/alive     the gateway responds
+    GET /health/ready     it takes queries: it is not stopping, and can reach a read server
     GET /health/writable  it takes writes as well: it reaches the leader, which has room for them
 
 A supervisor such as Kubernetes asks about the gateway's own server (``server_probe.py``)::
 
     GET /health/server     the server answers
-    GET /health/caught-up  the server is a member, and has all that the leader had a moment ago
+    GET /health/caught-up  the server is a member, and has caught up with the leader's log
 
 In a cluster of several groups, one failing group must not take all hosts out of a load balancer. So
 a gateway is ready or writable if any group is. The other two paths are about all servers of the
