@@ -1,1 +1,1 @@
-"""The directory of databases, and the decisions that change it. Pure values, without a graph."""
+"""The directory that lists a cluster's databases, and the rules for changing it. No graphs."""

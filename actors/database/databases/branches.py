@@ -1,4 +1,4 @@
-"""Statements about branches, and the leader's decision on each.
+"""Validates statements about branches, and turns them into changes of the database directory.
 
 A branch is a database whose record names a parent. Wherever a change of the directory stores a new
 record of that kind, each server forks the parent's graph as of that entry. So a reset drops the
@@ -43,9 +43,9 @@ _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
 def find_branch(
     change: BranchChange, directory: DatabaseDirectory, home: str
 ) -> tuple[DatabaseRecord, str]:
-    """The parent that a statement is about, and the full name of its branch, which may not exist.
+    """Resolve a branch statement's parent database, and the branch's name ``parent@branch``.
 
-    Raises ``GraphError`` if there is no such parent.
+    The branch need not exist. Raises ``GraphError`` if the parent does not.
     """
     prefix, _, short = change.name.lower().rpartition(SEPARATOR)
     session = home if change.session in ("", SYSTEM_DATABASE) else change.session
@@ -74,9 +74,10 @@ def decide_branch(
     directory: DatabaseDirectory,
     given: Circumstances,
 ) -> DirectoryChange | None:
-    """Work out what a statement does to the directory; None if it does nothing.
+    """Compute the database records that a branch statement stores or drops; None for a no-op.
 
-    ``parent`` and ``name`` are from ``find_branch``. Raises ``GraphError`` if it is refused.
+    ``parent`` and ``name`` are from ``find_branch``. Raises ``GraphError`` if the statement is
+    refused.
     """
     found = directory.named(name)
     if isinstance(change, CreateBranch):
@@ -148,6 +149,6 @@ def _check_new(
 
 
 def expired(directory: DatabaseDirectory, now_ms: int) -> DirectoryChange | None:
-    """The change that drops the branches whose time is over; None if there is none."""
+    """Build the change that drops all expired branches; None if no branch has expired."""
     over = tuple(record.number for record in directory.branches if 0 < record.expires_ms <= now_ms)
     return DirectoryChange(dropped=over) if over else None

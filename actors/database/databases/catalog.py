@@ -1,4 +1,7 @@
-"""The catalog of a cluster's groups: an immutable part of the directory (``groups/DESIGN.md``)."""
+"""The immutable catalog of a cluster's groups, which is part of the database directory.
+
+See ``groups/DESIGN.md``.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ class Move(Struct, frozen=True, omit_defaults=True):
     target: int
     count: int  # the database's ``move_count`` afterwards
     id: int = 0  # 0 while the move is queued
-    failure: str = ""  # why the source has kept the database
+    failure: str = ""  # why the move was aborted, if it was
 
 
 class Catalog(Struct, frozen=True, omit_defaults=True):
@@ -80,7 +83,7 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
         return next((group for group in self.groups if group.number == number), None)
 
     def move_of(self, database: int) -> Move | None:
-        """The move of a database that is under way, or waits."""
+        """The running or queued move of a database, if it has one."""
         return next((m for m in self.moves if m.database == database and not m.failure), None)
 
     def groups_moving(self, databases: Container[int]) -> set[int]:
@@ -99,11 +102,11 @@ class Catalog(Struct, frozen=True, omit_defaults=True):
 
     @staticmethod
     def decode(data: bytes) -> Catalog:
-        """The catalog that ``encode`` wrote. Raises ``msgspec.DecodeError`` if it is damaged."""
+        """Decode a catalog from JSON. Raises ``msgspec.DecodeError`` if it is damaged."""
         return json.decode(data, type=Catalog)
 
 
-# The catalog of a cluster that has never had a further group.
+# The catalog of a cluster that has never had more than one group.
 NO_GROUPS: Final = Catalog()
 
 

@@ -1,7 +1,8 @@
-"""Statements about databases and aliases, and the leader's decision on each.
+"""Validates statements about databases and aliases, and computes their effect.
 
-A gateway sends a statement as one of the values here. The leader decides from the committed
-directory what the directory is to be afterwards, and only that result goes through the log.
+A gateway sends a statement as one of the structs here. The leader checks it against the committed
+directory of databases, and computes the records to store or drop. Only that result goes through the
+log.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ __all__ = [
     "with_renamed_branches",
 ]
 
-# Neo4j's rule, and the underscores that Memgraph allows.
+# Valid database names: Neo4j's rule, plus the underscores that Memgraph allows.
 _NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{1,61}[a-z0-9_]")
 _ALIAS_CHARS_MAX: Final = 255
 # The limit on names and aliases together, as a multiple of the limit on databases.
@@ -107,7 +108,7 @@ class CreateDatabase(_DatabaseChange, frozen=True):
     nested_properties: bool | None = None
     dialect: str | None = None
     group: int | None = None  # None for the group with the fewest databases
-    reachable: tuple[int, ...] = ()  # the further groups that have a leader
+    reachable: tuple[int, ...] = ()  # the groups besides the first that have a leader
     full: tuple[int, ...] = ()  # the groups that refuse new data
     branches: tuple[str, ...] = ()  # as in ``DropDatabase``
 
@@ -128,7 +129,7 @@ class AlterDatabase(_DatabaseChange, frozen=True):
 
 
 class ResetDatabase(_DatabaseChange, frozen=True):
-    to: str  # a position in its past (``positions.py``)
+    to: str  # the timestamp or bookmark to roll back to (``positions.py``)
 
 
 class ErasePast(_DatabaseChange, frozen=True):
@@ -160,7 +161,7 @@ class DropAlias(_DatabaseChange, frozen=True):
 
 
 class BranchChange(_DatabaseChange, frozen=True):
-    """A statement about the branch ``name``, on which ``branches.py`` decides."""
+    """A statement about the branch ``name``. ``branches.py`` computes its effect."""
 
     parent: str = ""  # if the statement names one
     session: str = ""  # the database of the client's session
@@ -170,7 +171,7 @@ class BranchChange(_DatabaseChange, frozen=True):
 class CreateBranch(BranchChange, frozen=True):
     if_taken: IfTaken = IfTaken.FAIL
     lifetime_ms: int = 0  # 0 for no limit
-    as_of: str = ""  # a position in the parent's past, if it is to begin there
+    as_of: str = ""  # the timestamp or bookmark of AS OF, if any
 
 
 class ResetBranch(BranchChange, frozen=True):
@@ -216,7 +217,7 @@ _DECODER: Final = json.Decoder(Change)
 
 @dataclass(frozen=True, slots=True)
 class Circumstances:
-    """The inputs of a decision, besides the directory."""
+    """The leader's inputs for executing a statement about databases, such as the time."""
 
     uuid: str  # for a new database
     now_ms: int  # since 1970
@@ -229,7 +230,7 @@ def encode_change(change: Change) -> bytes:
 
 
 def decode_change(data: bytes) -> Change:
-    """The change that ``encode_change`` wrote. Raises ``ValueError`` if it is damaged."""
+    """Decode a statement about databases. Raises ``ValueError`` if it is damaged."""
     try:
         change: Change = _DECODER.decode(data)
     except MsgspecError as error:
@@ -240,7 +241,7 @@ def decode_change(data: bytes) -> Change:
 def decide(
     change: DatabaseChange, directory: DatabaseDirectory, given: Circumstances
 ) -> DirectoryChange | None:
-    """Work out what a statement does to the directory; None if it does nothing.
+    """Compute the database records that a statement stores or drops; None for a no-op.
 
     Raises ``GraphError`` if the statement is refused.
     """
@@ -375,7 +376,7 @@ def _group_for(
 
 
 def no_group(number: int) -> GraphError:
-    """The error for a number that no group has."""
+    """The error for an unknown group number."""
     return refused(f"There is no group {number}. SHOW GROUPS lists the groups")
 
 
@@ -506,5 +507,5 @@ def _exists(name: str, found: DatabaseRecord) -> GraphError:
 
 
 def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
-    """The error for a statement that changes nothing. ``what`` says why."""
+    """The error for a refused statement, which has changed nothing. ``what`` is the reason."""
     return GraphError(f"{what}. Nothing was changed.", code=code)

@@ -59,7 +59,7 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     language: int = 5  # the default version of Cypher
     memory_bytes_max: int = 0  # 0 means no limit of its own
     capture: str = "OFF"  # the mode of change data capture (txLogEnrichment)
-    past_seconds: int = 0  # for how long its past is kept (pastRetention)
+    past_seconds: int = 0  # how long time-travel history is kept (pastRetention)
     past_bytes_max: int = 0  # pastLimit; 0 for the default
     # The next five fields are used only by branches.
     parent: int | None = None  # the number of the database that it was forked from
@@ -184,8 +184,8 @@ class DatabaseDirectory:
         catalog: Catalog = NO_GROUPS,
         group: int = FIRST_GROUP,
     ) -> None:
-        # Both tables are divided into parts, so that a change copies only a few small ones.
-        self._by_number: dict[int, dict[int, DatabaseRecord]] = {}  # by ascending part
+        # Both tables are sharded, so that a change copies only a few small dictionaries.
+        self._by_number: dict[int, dict[int, DatabaseRecord]] = {}  # in ascending shard order
         self._by_name: dict[int, dict[str, DatabaseRecord]] = {}
         for record in records:
             self._by_number.setdefault(record.number // _PARTS, {})[record.number] = record
@@ -229,11 +229,11 @@ class DatabaseDirectory:
         return self._expiring
 
     def holds(self, record: DatabaseRecord) -> bool:
-        """Whether this directory's group has the graph of one of its records."""
+        """Whether the database ``record`` is stored in this group, rather than in another one."""
         return record.group == self.group or record.is_branch
 
     def group_elsewhere(self, name: str) -> int | None:
-        """The group of a database, or of a branch's parent, unless it is this group."""
+        """The other group that holds a database or branch; None if it is local or unknown."""
         record = self.named(name.partition(SEPARATOR)[0])
         return None if record is None or record.group == self.group else record.group
 
@@ -249,13 +249,16 @@ class DatabaseDirectory:
         return self.with_records(record for record in self if not record.is_branch)
 
     def with_records(self, records: Iterable[DatabaseRecord]) -> DatabaseDirectory:
-        """A directory like this one with other records, which come by ascending number."""
+        """Copy this directory with ``records`` instead of its own.
+
+        They must be sorted by number.
+        """
         return DatabaseDirectory(
             records, self.next_number, self.inherited, self.catalog, self.group
         )
 
     def named(self, name: str) -> DatabaseRecord | None:
-        """The database with a name or alias, in any case. ``alias@name`` finds a branch, too."""
+        """Look up a database by name or alias, ignoring case. ``alias@name`` finds a branch."""
         name = name.lower()
         found = self._exactly(name)
         if found is None and SEPARATOR in name:
@@ -273,7 +276,7 @@ class DatabaseDirectory:
         return part.get(number) if part else None
 
     def changed(self, change: DirectoryChange) -> DatabaseDirectory:
-        """The directory after a change."""
+        """Return a new directory of databases with ``change`` applied."""
         inherited = self.inherited if change.inherited is None else change.inherited
         new = DatabaseDirectory(
             (), self.next_number, inherited, change.catalog or self.catalog, self.group
@@ -311,7 +314,7 @@ class DatabaseDirectory:
 
     @staticmethod
     def of(fields: Mapping[str, Any]) -> DatabaseDirectory:
-        """The directory that had these ``fields``. Raises ``ValueError`` if they are damaged."""
+        """Rebuild a directory from the output of ``fields``. Raises ``ValueError`` if damaged."""
         try:
             stored = convert(fields, _StoredDirectory, str_keys=True)
         except MsgspecError as error:
@@ -327,7 +330,7 @@ class DatabaseDirectory:
 
     @staticmethod
     def of_pages(pages: Sequence[Mapping[Any, Any]]) -> DatabaseDirectory:
-        """The directory that had these ``pages``. Raises ``ValueError`` if they are damaged."""
+        """Rebuild a directory from the output of ``pages``. Raises ``ValueError`` if damaged."""
         records = [record for page in pages[1:] for record in page.values()]
         return DatabaseDirectory.of({**pages[0], "records": records})
 
@@ -337,7 +340,7 @@ class DatabaseDirectory:
 
     @staticmethod
     def decode(text: str) -> DatabaseDirectory:
-        """The directory that ``encode`` wrote. Raises ``ValueError`` if the text is damaged."""
+        """Decode a directory from JSON. Raises ``ValueError`` if the text is damaged."""
         return DatabaseDirectory.of(json.decode(text))
 
 
@@ -347,7 +350,7 @@ def _put(
     key: _Key,
     record: DatabaseRecord | None,
 ) -> None:
-    """Store a record in a copy of one part of a table; None removes the key."""
+    """Set ``key`` in one shard of a table, copying that shard first. None removes the key."""
     copied = table[part] = table.get(part, {}).copy()
     if record is not None:
         copied[key] = record
@@ -356,7 +359,7 @@ def _put(
 
 
 def not_found(name: str) -> GraphError:
-    """The error for a name that no database has."""
+    """The error for an unknown database name."""
     return GraphError(
         ErrorText(
             f"Database does not exist. Database name: '{name[:100]}'. SHOW DATABASES lists the "
@@ -379,5 +382,5 @@ def encode_records(records: Sequence[DatabaseRecord]) -> bytes:
 
 
 def decode_records(data: bytes) -> list[DatabaseRecord]:
-    """The records that ``encode_records`` wrote."""
+    """Decode the database records in a server's reply to a gateway."""
     return json.decode(data, type=list[DatabaseRecord])

@@ -1,4 +1,4 @@
-"""The options of CREATE DATABASE and ALTER DATABASE, as clients write them."""
+"""Parses and validates the options of CREATE DATABASE and ALTER DATABASE."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class DatabaseOptions:
 
 
 def read_options(given: Iterable[tuple[str, Any]]) -> DatabaseOptions:
-    """Check options by their names; the value None removes one. Raises ``GraphError``."""
+    """Parse (name, value) pairs of options; None removes an option. Raises ``GraphError``."""
     options = DatabaseOptions()
     for key, value in given:
         match key.lower():

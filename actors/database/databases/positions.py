@@ -1,4 +1,4 @@
-"""Positions in a database's past, as clients write them: a moment, or a bookmark.
+"""Parses the positions that time-travel queries name: a timestamp or a bookmark.
 
 ``shop@2026-12-26T14:05:00Z`` and ``shop@rayft:v1:815`` name states of the database ``shop``. Both
 forms have a colon, which the name of a branch never has.
@@ -39,16 +39,16 @@ class PastPosition(NamedTuple):
         return PastPosition(index, True, bookmark_of(index))
 
     def in_database(self, name: str) -> str:
-        """The name of the state that a database had at this position."""
+        """The name ``database@position`` that denotes a database as of this position."""
         return f"{name}{SEPARATOR}{self.text}"
 
     def includes(self, index: int, time_ms: int) -> bool:
-        """Whether the state at this position has a write with that log index and time."""
+        """Whether a write with this log index and time is visible at this position."""
         return (index if self.is_index else time_ms) <= self.value
 
 
 def position_of(given: object, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> PastPosition:
-    """Read a bookmark, or a moment with a time zone. Raises ``GraphError`` with ``code``."""
+    """Parse a bookmark, or a timestamp with a time zone. Raises ``GraphError`` with ``code``."""
     text = given.isoformat() if isinstance(given, datetime | DateTime) else str(given).strip()
     if (index := index_of(text.lower())) is not None:
         return PastPosition(index, True, text.lower())
@@ -67,7 +67,10 @@ def position_of(given: object, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> Pa
 
 
 def split_position(name: str) -> tuple[str, PastPosition | None]:
-    """Split a name into that of a database and a position, if it has one. Raises ``GraphError``."""
+    """Split a name such as ``shop@rayft:v1:815`` into the database and the position.
+
+    The position is None if the name has none. Raises ``GraphError`` if it is malformed.
+    """
     database, separator, text = name.rpartition(SEPARATOR)
     if not separator or ":" not in text:
         return name, None
@@ -87,5 +90,5 @@ def past_name(name: str | None, position: object) -> str:
 
 
 def datetime_of(time_ms: int) -> DateTime:
-    """The value that clients get for a time in milliseconds since 1970."""
+    """Convert milliseconds since 1970 to a Cypher ``DateTime`` in UTC."""
     return DateTime.from_native(_EPOCH + time_ms * _MILLISECOND)

@@ -1,8 +1,8 @@
 """Enforces a database's ``memoryLimit``, which applies to the data that its tenant can delete.
 
-Captured changes, the past and the writes of branches do not count. Projections, which any reader
-can create, have a separate budget of the same size. So do the names of labels, types and keys,
-which nobody can delete.
+Captured changes, time-travel history and the writes of branches do not count. Projections, which
+any reader can create, have a separate budget of the same size. So do the names of labels, types and
+keys, which nobody can delete.
 
 The backlogs of triggers are *pending* data, which counts together with the graph. But work that
 frees memory must not be refused for lack of memory. So a deletion may add to the backlogs until the

@@ -1,4 +1,4 @@
-"""The form of clients' idempotency keys in the table of outcomes, which all databases share.
+"""Scopes clients' idempotency keys to their database, since all databases share one table.
 
 The keys of database 0 are stored unchanged. Other databases' keys are hashed, and prefixed with a
 byte that never occurs in UTF-8. In a cluster with groups, the database's number comes first, so
@@ -33,5 +33,5 @@ def owner_prefix(database: int) -> bytes:
 
 
 def without_owner(scoped: bytes) -> bytes:
-    """The form that a key had before its cluster had groups."""
+    """Strip the database prefix, which keys have only once their cluster has several groups."""
     return scoped[5:] if scoped.startswith(_OWNED) else scoped

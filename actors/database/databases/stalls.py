@@ -20,7 +20,7 @@ _STALLS_MAX: Final = 512
 class Cause(Enum):
     """The reason why background work is stalled."""
 
-    # For the next two causes, the mark is the number of firings that had left the backlog.
+    # For the next two causes, the mark is the number of runs dequeued from the trigger's backlog.
     NO_USER = auto()
     NO_ROOM = auto()
     # For the next two causes, the mark is the time on the server's clock.
@@ -31,7 +31,10 @@ class Cause(Enum):
 
 
 class Stalls:
-    """The last mark for each cause and trigger. One thread notes them, and any may read them."""
+    """Records a database's latest stall for each cause and trigger, as a counter or a time.
+
+    One thread writes them, and any thread may read them.
+    """
 
     def __init__(self) -> None:
         self._marks: dict[tuple[Cause, str], float] = {}

@@ -1,7 +1,8 @@
 """A standby cluster's view of its source: the last report of each ``rayft follow``.
 
-Reports are part of the replicated state. So status, metrics and a take-over can say what is behind
-when the source and the command are both lost, and a restarted command knows whom it has followed.
+Reports are part of the replicated state. So status, metrics and a take-over can report the lag even
+if the source and the command are both lost, and a restarted command knows which source it has
+followed.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class Lag(Struct, frozen=True):
     name: str
     transactions: int = 0
     seconds: float = 0.0
-    reason: str = ""  # why it takes no transactions at present
+    reason: str = ""  # why replication to this database is stalled, if it is
 
     @property
     def is_problem(self) -> bool:
@@ -59,13 +60,13 @@ class Lag(Struct, frozen=True):
 class StandbyReport(Struct, frozen=True):
     """The state of one ``follow`` command."""
 
-    only: str  # the one database that it follows; empty for all
-    source: str  # an address
+    only: str  # the one database that the command follows; empty for all
+    source: str  # the source cluster's address
     source_cluster_id: str
     lags: tuple[Lag, ...] = ()  # the worst first
     # The number of lagging databases that count as problems, including those not in ``lags``.
     problem_count: int = 0
-    trouble: str = ""  # why nothing is followed at present
+    trouble: str = ""  # why all replication is stalled, if it is
     time_ms: int = 0  # when the standby's leader got the report
     taken_over_at: int | None = None  # the sum of the databases' positions at a take-over
 
@@ -106,7 +107,7 @@ def active_reports(reports: Reports, directory: DatabaseDirectory) -> list[Stand
 
 
 def notes_of(reports: Reports, directory: DatabaseDirectory, now: float) -> list[ServerNote]:
-    """The problems as notes for SHOW SERVERS."""
+    """A standby's replication problems, as notes for SHOW SERVERS."""
     problems = (text for one in active_reports(reports, directory) for text in one.problems(now))
     return [ServerNote(NoteKind.STANDBY, f"standby: {text}") for text in problems]
 

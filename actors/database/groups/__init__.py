@@ -1,1 +1,1 @@
-"""Several Raft groups in one cluster: their statements, and the copies of what they share."""
+"""Several Raft groups in one cluster: managing them, and replicating their shared state."""

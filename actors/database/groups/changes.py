@@ -1,4 +1,4 @@
-"""Statements about groups, and the decision of the first group's leader on each."""
+"""Statements such as CREATE GROUP, which the first group's leader turns into catalog changes."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ class GroupMembers(Struct, frozen=True):
 def decide_group(
     change: GroupChange, directory: DatabaseDirectory, first: GroupMembers, leader: int
 ) -> Catalog:
-    """The catalog after a statement. Raises ``GraphError`` if the statement is refused.
+    """Apply a statement to the catalog of groups. Raises ``GraphError`` if it is refused.
 
     ``first`` and ``leader`` are the members and the leader of the first group.
     """
@@ -177,9 +177,10 @@ def _drop(group: GroupRecord, directory: DatabaseDirectory) -> Catalog:
 
 
 def decide_giving_up(change: GiveUpGroup, directory: DatabaseDirectory) -> DirectoryChange:
-    """The change that gives a group up. Raises ``GraphError`` if it is refused.
+    """Compute the change that drops a lost group, and reassigns its databases as empty ones.
 
-    The databases keep their numbers, and thus their privileges, aliases and settings.
+    The databases keep their numbers, and thus their privileges, aliases and settings. Raises
+    ``GraphError`` if the change is refused.
     """
     lost = change.number
     if (group := directory.catalog.group(lost)) is None:

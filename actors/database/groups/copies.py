@@ -1,7 +1,8 @@
-"""The state that all groups share, and how a further group's copy of it is brought up to date.
+"""Replicates the shared state (users, databases, functions) from the first group to the others.
 
-The first group gives each change a version (``stamped``), and works out what a group lacks
-(``difference``). That group's leader fits it to its own state (``fitted``), and logs the result.
+The first group gives each change a version (``stamped``), and computes the delta that another group
+lacks (``difference``). That group's leader adapts the delta to its own state (``fitted``), and logs
+the result.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ class SharedStateDelta(Struct, frozen=True):
     next_number: int  # the next database number in the first group's directory
     databases: DirectoryChange
     users: bytes  # a ``UserChange``; empty for none
-    functions: dict[str, bytes]  # by name; empty bytes mean that the function is removed
+    functions: dict[str, bytes]  # keyed by name; empty bytes remove the function
 
     def users_after(self, users: Users) -> Users:
         return users.changed(UserChange.decode(self.users), 0) if self.users else users
@@ -57,7 +58,7 @@ class SharedStateDelta(Struct, frozen=True):
 
     @staticmethod
     def decode(data: bytes) -> SharedStateDelta:
-        """The copy that ``encode`` wrote. Raises ``ValueError`` if it is damaged."""
+        """Decode a delta. Raises ``ValueError`` if it is damaged."""
         try:
             return msgpack.decode(data, type=SharedStateDelta)
         except MsgspecError as error:
@@ -71,10 +72,10 @@ _NOTHING = SharedState(Users(), DatabaseDirectory(()), {})
 
 
 def stamped(before: SharedState, after: SharedState, index: int, cluster_id: str) -> Catalog | None:
-    """The catalog after log entry ``index``; None if that entry has changed nothing shared.
+    """Return the catalog with ``index`` as its version, if that entry changed shared state.
 
-    Each server computes this itself when it applies the entry, so changing this logic requires a
-    new format version.
+    Otherwise return None. Each server computes this itself when it applies the entry, so changing
+    this logic requires a new format version.
     """
     catalog, records = after.directory.catalog, _records(before.directory, after.directory)
     users, functions = _users(before.users, after.users), _functions(before, after)
@@ -188,7 +189,7 @@ def _records(before: DatabaseDirectory, after: DatabaseDirectory) -> DirectoryCh
     )
 
 
-# --- In a further group ---------------------------------------------------------------------------
+# --- In the other groups --------------------------------------------------------------------------
 
 
 def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
@@ -229,7 +230,7 @@ def fitted(copy: SharedStateDelta, own: SharedState) -> SharedStateDelta | None:
 
 
 def _placed(record: DatabaseRecord, directory: DatabaseDirectory, group: int) -> DatabaseRecord:
-    """A copied record, with the placement that the receiving group must store."""
+    """Reconcile a record from the first group with the placement that ``group`` knows."""
     own = directory.numbered(record.number)
     if own is None:
         return record

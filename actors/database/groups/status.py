@@ -47,7 +47,10 @@ def awaiting(groups: Iterable[int]) -> bytes:
 
 
 def awaiting_since(catalog: Catalog, index: int) -> bytes:
-    """The ``awaiting`` head for the command at ``index``; empty if nothing shared changed since."""
+    """Encode the groups that must apply the change at ``index`` before it is acknowledged.
+
+    The result is as for ``awaiting``, or empty if no shared state has changed since.
+    """
     if not 0 < index <= catalog.version:
         return b""
     return awaiting(group.number for group in catalog.further if group.needed >= index)

@@ -1,1 +1,1 @@
-"""Moves of databases between groups: their protocol and their plans. All of it is pure."""
+"""The protocol and the planning for moving databases between groups, free of side effects."""

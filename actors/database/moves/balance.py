@@ -49,7 +49,7 @@ def planned(
     targets: dict[int, int] = {}
 
     def place(record: DatabaseRecord, count_max: float = inf) -> bool:
-        """Give a database to the emptiest group with room and at most ``count_max`` databases."""
+        """Assign a database to the emptiest group with room and at most ``count_max`` databases."""
         size = sizes.get(record.number, 0)
         fitting = [g for g in counts if counts[g] <= count_max and free[g] >= needed_bytes(size)]
         if fitting:

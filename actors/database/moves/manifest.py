@@ -10,7 +10,7 @@ __all__ = ["MoveManifest"]
 
 
 class MoveManifest(Struct, frozen=True):
-    """A frozen database as of ``index`` in the log of its source."""
+    """Describes a database that is frozen for a move, as of ``index`` in its old group's log."""
 
     index: int
     records: tuple[DatabaseRecord, ...]  # the database's record, followed by its branches'
@@ -18,7 +18,8 @@ class MoveManifest(Struct, frozen=True):
     backlogged: tuple[int, ...]  # the numbers of the databases with trigger backlogs
     keys: dict[bytes, bool]  # whether each idempotency key was committed, the oldest first
     has_all_keys: bool
-    # The top blocks of the graphs, bases and pasts, by their numbers in a checkpoint.
+    # The top block of each graph, branch base and time-travel snapshot, keyed by its number in a
+    # checkpoint.
     tops: dict[int, bytes] = {}
 
     def records_with(self, shared: DatabaseRecord) -> list[DatabaseRecord]:

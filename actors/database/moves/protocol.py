@@ -29,15 +29,15 @@ __all__ = [
 
 
 class MoveStage(Enum):
-    """How far a move has come in one group."""
+    """The stage that a database move has reached in its source or target group."""
 
     COPYING = "copying"  # both groups begin here
     FROZEN = "frozen"  # the source takes no writes
-    LEFT = "left"  # the source has given the database up. This decides the move
-    KEPT = "kept"  # the source has aborted the move. This also decides it
+    LEFT = "left"  # the source has given the database up: the move's commit point
+    KEPT = "kept"  # the source has aborted the move, which is final
     READY = "ready"  # the target has all blocks of the frozen state
     SERVING = "serving"  # the target holds the database
-    DISCARDED = "discarded"  # the target has let go of the blocks
+    DISCARDED = "discarded"  # the target has discarded the blocks
     OVER = "over"  # the group has gone on to a later move
 
 
@@ -52,7 +52,10 @@ _FOLLOWS: Final = {
 
 
 class Transit(Struct, frozen=True):
-    """A group's last move. From READY on, ``top`` names the block that lists all others."""
+    """The state of a group's last database move.
+
+    From the stage READY on, ``top`` is the name of the block that lists all copied graphs.
+    """
 
     move: Move
     stage: MoveStage
@@ -64,7 +67,7 @@ class _MoveStepBase(Struct, frozen=True, tag=True):
 
 
 class Look(_MoveStepBase, frozen=True):
-    """Ask a group for its stage. The target also names the blocks that it has."""
+    """Request a group's stage in a move. The target also lists the blocks that it has."""
 
 
 class Fetch(_MoveStepBase, frozen=True):
@@ -81,7 +84,7 @@ class Fetch(_MoveStepBase, frozen=True):
 
 
 class Store(_MoveStepBase, frozen=True):
-    """Have the target commit some blocks."""
+    """Request that the target group commit a batch of blocks to its log."""
 
     blocks: bytes
 
@@ -97,7 +100,7 @@ Step: TypeAlias = Look | Fetch | Store | Advance
 
 
 class MoveAnswer(Struct, frozen=True, omit_defaults=True):
-    """A group's stage after a step, and what the step has asked for."""
+    """The reply to a step of a move: the group's stage afterwards, and any requested data."""
 
     stage: MoveStage
     obstacle: str = ""  # why the step must be sent again a little later
@@ -118,7 +121,7 @@ def stage_of(transit: Transit | None, move: Move) -> MoveStage:
 
 
 def advanced(transit: Transit | None, step: Advance) -> Transit | None:
-    """The transit that a group must log for a step; None if the step is repeated or late."""
+    """The new move state that a group must log for ``step``; None if it is repeated or late."""
     if stage_of(transit, step.move) not in _FOLLOWS.get(step.stage, ()):
         return None
     top = transit.top if transit is not None and step.stage is MoveStage.SERVING else step.top

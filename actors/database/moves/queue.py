@@ -1,7 +1,7 @@
-"""The catalog's queue of moves, and the decision of the first group's leader on each change.
+"""The queue of database moves in the group catalog, and the rules for changing it.
 
-A move gets its id, and so begins, once neither of its groups has another move under way. It stays
-in the queue until both groups are done with it.
+The first group's leader applies these rules. A move gets its id, and so begins, once neither of its
+groups has another move under way. It stays in the queue until both groups are done with it.
 """
 
 from __future__ import annotations
@@ -67,7 +67,10 @@ MoveChange: TypeAlias = AddMoves | SetDraining | FailMove | EndMove
 
 
 def decide_moves(change: MoveChange, directory: DatabaseDirectory) -> DirectoryChange | None:
-    """The directory change that results from ``change``, or None. Raises ``GraphError``."""
+    """Turn a change of the move queue into a ``DirectoryChange``; None if it has no effect.
+
+    Raises ``GraphError`` if the change is refused.
+    """
     catalog, stored = directory.catalog, []
     if isinstance(change, AddMoves):
         for number, target in change.targets.items():

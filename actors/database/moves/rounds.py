@@ -1,4 +1,4 @@
-"""Decides after each round of a copy whether little enough is left to freeze the database.
+"""Decides after each copy round of a move whether to freeze the database for the last round.
 
 A round copies what was written during the one before. So the duration of the last round predicts
 for how long a freeze would stop writes.
@@ -23,7 +23,7 @@ _LATE_SECONDS_MAX: Final = 3.0
 
 
 class Rounds:
-    """The rounds of one copy, of which the first begins at ``now``."""
+    """Times the copy rounds of a database move. The first round begins at ``now``."""
 
     def __init__(self, now: float) -> None:
         self._number, self._began, self._pieces = 1, now, 0

@@ -1,4 +1,4 @@
-"""The disk space that a move needs in its target, so that the databases there can go on writing."""
+"""The free disk space that a move needs in its target group, so that writes there can continue."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ __all__ = ["needed_bytes", "shortage", "working_bytes"]
 _MIB: Final = 2**20
 # A move leaves this free for the writes of other databases.
 _HEADROOM_BYTES: Final = 64 * _MIB
-# The most that a target keeps in its log and its memory until a checkpoint has stored it.
+# The maximum bytes of received blocks that a target buffers until a checkpoint stores them.
 _BUFFERED_BYTES_MAX: Final = 96 * _MIB
 # The number of copies of the buffered blocks for which disk space is reserved. Each server of the
 # target group will write its own copy, and the servers may share one disk.

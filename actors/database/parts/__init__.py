@@ -1,1 +1,4 @@
-"""Runs the parts of long reads: in threads, in readers, and on other servers (``DESIGN.md``)."""
+"""Parallel reads: runs a query's *parts* (morsels) in threads, readers and other servers.
+
+``DESIGN.md`` describes the protocol.
+"""

@@ -39,8 +39,8 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["Coordinator", "Inbox", "Poll"]
 
-# A ``Hold`` is resent every ``REPEAT_SECONDS``. A helper that does not answer for
-# ``SILENT_SECONDS`` loses its parts.
+# The coordinator resends its ``Hold`` message every ``REPEAT_SECONDS``. The parts of a helper that
+# is silent for ``SILENT_SECONDS`` are reassigned.
 REPEAT_SECONDS, SILENT_SECONDS = 0.1, 1.5
 # The reordering window: a message may be overtaken by one that was sent up to this time later.
 OVERTAKEN_SECONDS = 0.5
@@ -57,7 +57,10 @@ Inbox = SimpleQueue[PartNote | tuple[WorkerPart, float, float]]
 
 
 class Poll:
-    """Sends a ``Hold`` to all helpers again and again, and keeps the newest answer of each."""
+    """Polls the helpers of a parallel read, and keeps the newest answer of each.
+
+    It repeats a ``Hold`` message, which asks the helpers to keep the read's snapshot.
+    """
 
     def __init__(
         self, hold: Hold, inbox: Inbox, send: Callable[[PartNote], None], clock: Callable[[], float]
@@ -83,7 +86,10 @@ class Poll:
         return age
 
     def wait(self, seconds_max: float) -> None:
-        """Wait until all helpers have accepted or declined. No other notes can arrive yet."""
+        """Wait up to ``seconds_max`` for all helpers to accept or decline.
+
+        No other kind of message can arrive at this stage.
+        """
         while not self._is_complete() and self.age_seconds < seconds_max:
             self.repeat(REPEAT_SECONDS / 4)
             with suppress(Empty):
@@ -180,7 +186,7 @@ class Coordinator:
         self._waiting, self._back, self._helpers = deque(), [], {}
         self._poll, self._inbox = None, SimpleQueue()
 
-    # ----------------------------------------------------------------- parts go out
+    # --- assigning parts ----------------------------------------------------------
 
     def _assign(self) -> None:
         """Assign waiting parts to the least loaded workers.
@@ -231,7 +237,7 @@ class Coordinator:
         sent.age_seconds, self._helpers[address].parts[number] = self._poll.age_seconds, sent
         self._poll.send(PartNote(address, RunPart(self._poll.hold.read, number, task)))
 
-    # ----------------------------------------------------------------- parts come back
+    # --- collecting results ----------------------------------------------------------
 
     def _receive(self, message: PartNote | tuple[WorkerPart, float, float]) -> None:
         if not isinstance(message, PartNote):

@@ -29,11 +29,13 @@ _LOOK_SECONDS = 0.01
 
 
 class Exchange:
-    """Routes notes to this process's coordinators and to its helper. Thread-safe.
+    """Routes the messages of parallel reads to this process's coordinators and helper.
+
+    Thread-safe.
 
     Args:
-        send: takes a note for the server's relay.
-        has_helpers: whether other processes may answer, given whether all servers are asked.
+        send: passes a message to the server's ``Relay``.
+        has_helpers: whether any other process could help. With True, other servers count, too.
         beside_readers: see ``Coordinator``.
     """
 

@@ -1,4 +1,4 @@
-"""A process as a helper: it holds a state for another process's read, and runs parts on it.
+"""Helps with another process's parallel read: keeps its snapshot, and runs parts of it.
 
 A helper's context has no user. Each task carries its statement's restrictions and budget.
 """
@@ -32,7 +32,7 @@ __all__ = ["Helper"]
 
 # A read is dropped when its coordinator has been silent for longer than this.
 SILENT_SECONDS = 30.0
-# The maximum number of reads for which a state is held, and of running parts per read.
+# The maximum numbers of parallel reads that a process helps with, and of running parts per read.
 READS_MAX, PARTS_MAX = 64, 64
 
 
@@ -41,7 +41,7 @@ class _Read:
     coordinator: Address
     hold: Hold  # the newest ``Hold`` message
     heard_at: float
-    is_settled: bool = False  # ``root`` is final
+    is_settled: bool = False  # the snapshot was looked up; ``root`` is None if not found
     is_dropped: bool = False
     root: Root | None = None
     running: set[int] = field(default_factory=set)
@@ -76,7 +76,10 @@ class Helper:
         return bool(self._reads)
 
     def on_hold(self, sender: Address, hold: Hold, *, is_own: bool) -> None:
-        """Answer a ``Hold``. With ``is_own``, this process coordinates, and is sent no parts."""
+        """Answer a coordinator's request to keep a snapshot and to help with its read.
+
+        ``is_own`` says that this process is that coordinator. It then declines.
+        """
         views, now = self.views(), self._runtime.clock()
         if self._threads.count and not hold.index:
             self.in_lane(lambda: self._tell(sender, hold, views.watch(hold.database), 0))

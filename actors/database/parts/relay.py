@@ -19,19 +19,19 @@ Send = Callable[[PartNote], None]
 Readers = Callable[[bool], Mapping[int, Send]]
 
 # The rate limit for rows sent to other servers, since they share connections with Raft's messages.
-# A part whose result exceeds the limit is handed back.
+# A part whose result exceeds the limit is handed back to the coordinator without its result.
 BYTES_PER_SECOND, BURST_BYTES = 32 << 20, 4 << 20
 # A parallel read that has run for this time would benefit from more readers.
 LONG_SECONDS = 1.0
 
 
 class Relay:
-    """Routes notes between a server, its readers and its peers. Thread-safe.
+    """Routes messages of parallel reads among a server, its readers and peers. Thread-safe.
 
     Args:
-        own: takes the notes for the server's own process.
-        readers: returns the send functions of all readers, or of the ready ones, by number.
-        peers: gives the other servers that know these notes.
+        own: receives the messages for the server's own process.
+        readers: returns the send functions of all readers, or of the ready ones, keyed by number.
+        peers: returns the other servers that support parallel reads.
     """
 
     def __init__(
@@ -58,7 +58,7 @@ class Relay:
         return bool(self._readers(True) or (is_asked and self._peers()))
 
     def send(self, note: PartNote, reader: int = OWN) -> None:
-        """Pass on a note of the server's own process, or of one of its readers."""
+        """Forward a message from the server's own process, or from one of its readers."""
         to, body, sender = note.to, note.body, Address(self._id, reader)
         servers = [*self._peers(), self._id] if to.server == EVERY else [to.server or self._id]
         if isinstance(body, Hold):
@@ -73,7 +73,7 @@ class Relay:
                 self._to_peer(server, addressed)
 
     def deliver(self, note: PartNote) -> None:
-        """Give a note to the processes of this server that it is for."""
+        """Deliver a message to its recipients among this server and its readers."""
         body, reader = note.body, note.to.reader
         readers = self._readers(reader == EVERY)
         if reader == EVERY:

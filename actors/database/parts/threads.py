@@ -1,4 +1,4 @@
-"""The threads that run parts in this process, and whether they gain anything for a statement.
+"""The thread pool for the parts of parallel reads, and a check of whether it speeds a read up.
 
 The threads gain speed because NumPy and SciPy release the interpreter's lock. They are not
 scheduled with the query threads, so a statement gets them only while it is the only long one. It
@@ -28,7 +28,7 @@ JUDGED_SECONDS, CORES_MIN = 0.4, 1.15
 
 
 class PartThreads:
-    """At most ``count`` threads, which end when they are idle. Thread-safe."""
+    """A pool of up to ``count`` threads for parallel reads; idle ones exit. Thread-safe."""
 
     def __init__(self, cores: int, new_pool: Callable[[int, str], Executor] = ThreadPool) -> None:
         self.count = min(cores, THREADS_MAX)

@@ -1,4 +1,4 @@
-"""States of the past: which positions can be read, and how the graph at one is built."""
+"""Checks which positions time-travel queries may read, and rebuilds the graph as of one."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ END_OF_TIME: Final = 2**62
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PastState:
-    """The graph that a database had from ``start`` until ``end``. Nobody changes ``root``."""
+    """The graph that a database had from ``start`` until ``end``. ``root`` is immutable."""
 
     past: Past
     root: Root
@@ -44,7 +44,7 @@ class PastState:
 
 @dataclass(frozen=True, slots=True)
 class Recipe:
-    """The inputs for building the state at ``position``, in any thread."""
+    """The snapshot and journal from which any thread can rebuild the graph at ``position``."""
 
     past: Past
     position: PastPosition
@@ -76,7 +76,7 @@ class Recipe:
 
 
 class RetentionWindow(NamedTuple):
-    """The part of a database's past that clients may read at the time ``now_ms``."""
+    """The range of a database's history that time-travel queries may read at ``now_ms``."""
 
     record: DatabaseRecord
     past: Past
@@ -88,7 +88,7 @@ class RetentionWindow(NamedTuple):
         return max(self.past.oldest.time_ms, self.now_ms - 1000 * self.record.past_seconds)
 
     def translated(self, position: PastPosition) -> PastPosition:
-        """Translate a client's position to the past's own log indexes. Raises ``GraphError``."""
+        """Translate a client's position to the history's log indexes. Raises ``GraphError``."""
         if (found := self.past.translated(position, self.group)) is None:
             raise _unavailable(
                 f"The bookmark {position.text} is too old, or was issued by a group of servers "
@@ -113,7 +113,7 @@ class RetentionWindow(NamedTuple):
             raise self._too_old(position)
 
     def check_state(self, state: PastState, position: PastPosition) -> None:
-        """Raise ``GraphError`` if a state was forgotten, or is older than the retention period."""
+        """Raise ``GraphError`` if a past state was discarded, or is beyond the retention time."""
         is_forgotten = state.past is not self.past or state.last_index < self.past.oldest.log_index
         if is_forgotten or state.end.time_ms < self.oldest_ms:
             raise self._too_old(position)
@@ -148,7 +148,7 @@ def listed_states(window: RetentionWindow) -> Iterator[tuple[Any, ...]]:
 
 
 def not_kept(name: str) -> GraphError:
-    """The error for a position in a database that keeps no past."""
+    """The error for time travel in a database that keeps no history."""
     return _unavailable(
         f"The database '{name}' does not keep its past. To keep it from now on, run: ALTER "
         f"DATABASE `{name}` SET OPTION pastRetention '1 day'"

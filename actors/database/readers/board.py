@@ -1,7 +1,8 @@
 """Shared memory in which a server posts its commit index, its lease and its newest entries.
 
 One thread of the server writes, and its readers read without a lock. Every part has a checksum, so
-a reader notices what is being written or was overwritten, and asks by a message instead::
+a reader detects data that is being written or was overwritten, and requests it by a message
+instead::
 
     head     commit index, end of the lease, last news of the leader
     slots    for each of the newest entries, by its index: where its data is
@@ -45,7 +46,7 @@ class Posting(NamedTuple):
     """A server's most recently posted state. Times are those of ``server_clock``."""
 
     commit_index: int
-    # Until then, ``commit_index`` includes every write that has been acknowledged.
+    # The end of the leader's lease. Until then, ``commit_index`` includes every acknowledged write.
     lease_until: float
     # ``commit_index`` includes the writes acknowledged before this time. It is negative infinity if
     # the server knows no leader.
@@ -112,7 +113,7 @@ def shared_board() -> Board | None:
 
 
 def open_board(path: str) -> Board | None:
-    """Map a server's board for reading; None if it has none, or it cannot be seen from here."""
+    """Map a server's shared memory read-only; None if there is none or it cannot be opened."""
     try:
         with Path(path).open("rb") as file:
             return Board(mmap.mmap(file.fileno(), BOARD_BYTES, access=mmap.ACCESS_READ))

@@ -1,4 +1,4 @@
-"""A server's readers: starts, watches and stops them, answers them, and names them to gateways."""
+"""Starts, monitors and stops a server's reader processes, and announces them to gateways."""
 
 from __future__ import annotations
 
@@ -73,8 +73,8 @@ class Fleet:
 
     Args:
         launcher: None if this server can have no readers.
-        reply: sends a gateway replies.
-        cores: that all servers of the machine may use together.
+        reply: sends replies to a gateway.
+        cores: the number of cores that all servers on this machine share.
     """
 
     def __init__(
@@ -142,7 +142,10 @@ class Fleet:
             link.process.stop()
 
     def post(self, entries: Sequence[Entry]) -> None:
-        """Publish the Raft state and newly committed entries to readers, before any effect."""
+        """Publish the Raft state and newly committed entries to the readers' shared memory.
+
+        This must happen before the commit has any other effect, such as a reply.
+        """
         if (board := self._board) is None:
             return
         core, reading, now = self._core, self._machine.reading, self._clock()
@@ -177,7 +180,10 @@ class Fleet:
     # ----------------------------------------------------------------- requests to readers
 
     def ask_all(self, request: Request, then: Callable[[list[Reply | None]], None]) -> None:
-        """Ask all readers that run, and call ``then`` with their replies: None if lost or late."""
+        """Send a request to all running readers, and call ``then`` with the list of replies.
+
+        The list has None for each reader that failed or did not answer in time.
+        """
         now, call = self._clock(), next(self._calls)
         links = [link for link in self.links if link.report.endpoints]
         replies: list[Reply | None] = []
@@ -239,7 +245,7 @@ class Fleet:
         return int(share * room) // START_BYTES_MIN
 
     def _long_reads(self) -> int:
-        """How many statements that only read are in query threads, here or in readers."""
+        """The number of read-only statements that are running, here or in the readers."""
         open_here = self._executor.transactions.all()
         running = (one.running for one in open_here if one.stage is Stage.RUNNING)
         statements = filter(None, (getattr(request, "statement", None) for request in running))

@@ -1,8 +1,9 @@
-"""Keeps a reader up with its server's log, and makes requests wait until it is new enough for them.
+"""Applies the server's log in a reader, and delays requests until the reader has caught up.
 
-A request first learns which log index it needs, from the board or else by asking the server. One
-answer serves all requests that arrived before the question was sent. The request then waits until
-that index is applied. Entries come from the board, or else in a message.
+A request first learns which log index it needs, from the server's shared memory (``board.py``) or
+else by asking the server. One answer serves all requests that arrived before the question was sent.
+The request then waits until that index is applied. Entries come from the shared memory, or else in
+a message.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ WAIT_SECONDS_MAX = 1.0
 
 
 class Waiting(Struct, eq=False, gc=False):
-    """A request, and the state that it needs."""
+    """A request that waits for the reader to catch up, with the freshness that it requires."""
 
     context: RequestContext
     # Called with True when the reader has that state, or with False if it will not have it soon.
@@ -70,7 +71,7 @@ class Following:
         self._lacks_checkpoint = False  # the server has neither the next entries nor a checkpoint
 
     def add(self, waiting: Waiting) -> None:
-        """Have a request continue in a later call of ``serve``."""
+        """Queue a request, which a later call of ``serve`` resumes."""
         self._arrived.append(waiting)
 
     def serve(self) -> None:
@@ -159,7 +160,7 @@ class Following:
 
 
 def _is_enough(posting: Posting | None, waiting: Waiting, now: float) -> bool:
-    """Whether a posting's commit index includes all that a request must see."""
+    """Whether the commit index that the server has posted is fresh enough for a request."""
     staleness = waiting.staleness_seconds
     if posting is None:
         return False

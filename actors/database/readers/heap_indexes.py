@@ -1,4 +1,4 @@
-"""Keeps a reader's graphs free of the indexes that live in the heap.
+"""Keeps reader processes from building their own copies of in-memory search indexes.
 
 A large search index that has just been built is not in a checkpoint's files yet, and each reader
 would build its own copy. So a reader has an empty stand-in for such an index, and leaves the
@@ -56,7 +56,7 @@ class _IndexedGraph:
 
 
 class WithoutHeapIndexes(StoredRoots):
-    """The graphs of a checkpoint, which open with stand-ins for their heap indexes."""
+    """A checkpoint's graphs, which open with empty placeholders for their in-memory indexes."""
 
     def __init__(self, graphs: StoredRoots) -> None:
         self._graphs = graphs
@@ -73,7 +73,7 @@ class WithoutHeapIndexes(StoredRoots):
 
 
 def drop_heap_indexes(root: Root) -> None:
-    """Exchange the heap indexes that log entries have made in ``root`` for stand-ins."""
+    """Replace the in-memory indexes that log entries have created by empty placeholders."""
     unfilled = [index for name in root.searches if (index := root.schema.indexes[name]).expected]
     for index in (*root.schema.stand_ins, *unfilled):
         if not isinstance(index, _AbsentIndex):

@@ -31,17 +31,17 @@ class ReaderLauncher(Protocol):
     """Starts the readers of one server."""
 
     def new_board(self) -> Board | None:
-        """Make the memory that the server shares with its readers, if the system can."""
+        """Create the memory that the server shares with its readers; None if unsupported."""
 
     def start(
         self, board: Board | None, receive: Callable[[bytes], None], ended: Callable[[], None]
     ) -> ReaderProcess:
-        """Start a reader. ``receive`` takes its messages, and ``ended`` is called at its end."""
+        """Start a reader. ``receive`` is called with each message, and ``ended`` when it exits."""
 
 
 @dataclass(slots=True, eq=False)
 class ReaderCall:
-    """A request that a reader has not answered yet. ``then`` gets None if it does not in time."""
+    """A pending request to a reader. ``then`` gets the reply, or None after a timeout."""
 
     then: Callable[[Reply | None], None]
     deadline: float
@@ -49,7 +49,7 @@ class ReaderCall:
 
 @dataclass(slots=True, eq=False)
 class ReaderLink:
-    """A reader that is starting or running."""
+    """A server's record of one of its reader processes, which is starting or running."""
 
     number: int  # from 1, in the order of their starts
     started_at: float

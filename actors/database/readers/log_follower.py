@@ -17,8 +17,8 @@ __all__ = ["LogFollower"]
 class LogFollower:
     """Applies a server's committed entries. One thread at a time uses it.
 
-    ``snapshots`` is the server's store, opened read-only. ``replica`` is another object after each
-    ``open_checkpoint``.
+    ``snapshots`` is the server's store, opened read-only. ``open_checkpoint`` replaces ``replica``
+    by a new object.
     """
 
     def __init__(self, snapshots: SnapshotStore) -> None:
@@ -50,7 +50,7 @@ class LogFollower:
         return True
 
     def apply(self, entries: Sequence[Entry]) -> None:
-        """Apply the entries that follow the applied index. There must be one at least."""
+        """Apply the next entries of the log. ``entries`` must not be empty."""
         replica = self.replica
         written, replica.gathers_until = replica.databases.unswept, entries[-1].index
         for entry in entries:

@@ -67,11 +67,11 @@ class Entries(_Message):
 
 
 class IndexWanted(_Message):
-    """Ask for a read index. A reader has one such question under way at most."""
+    """A reader's request for a read index. At most one is outstanding per reader."""
 
 
 class IndexTold(_Message):
-    """All writes that were acknowledged before the question have this log index, or a lower one.
+    """The read index: no write acknowledged before the ``IndexWanted`` has a higher index.
 
     ``index`` is None if no leader has confirmed one.
     """
@@ -80,7 +80,7 @@ class IndexTold(_Message):
 
 
 class Tick(_Message):
-    """The server's periodic news, which the reader answers with a ``Report``."""
+    """The server's periodic status message, which the reader answers with a ``Report``."""
 
     committed: int
     memory_bytes_max: int  # the limit on the reader's private memory
@@ -111,13 +111,13 @@ class Logged(_Message):
 
 
 class Parts(_Message):
-    """A note about the parts of a read, in either direction (``parts/``)."""
+    """A message about a parallel read, in either direction (``parts/``)."""
 
     note: PartNote
 
 
 class Damaged(_Message):
-    """A block of a checkpoint has a wrong checksum, or cannot be read."""
+    """A reader's report that a checkpoint block has a wrong checksum, or cannot be read."""
 
     name: bytes
 

@@ -1,4 +1,4 @@
-"""Moves an explicit transaction from its reader to a server, which goes on with its statement.
+"""Moves an explicit transaction from a reader to a server, which runs its current statement.
 
 A transaction in read mode goes to the reader's own server, which needs no majority for it. It goes
 to the leader only if that server lacks its state.
@@ -69,7 +69,10 @@ def describe(context: RequestContext) -> Reply:
 
 
 def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: View) -> None:
-    """Begin the transaction that a ``Begin`` describes, and run its statement, in any thread."""
+    """Continue a transaction that has moved here from a reader, and run its statement.
+
+    ``Begin.moved`` describes the transaction. This is called in whichever thread found the view.
+    """
     request = context.request_as(Begin)
     moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
     # A read-only request arrives here in the state machine's thread, which ``find`` requires.

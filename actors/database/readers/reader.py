@@ -1,11 +1,12 @@
 """A reader: answers gateways' reads from its own copy of the replicated state, as a server would.
 
-One *lane* of tasks takes the requests, applies the log and runs the small statements. Others run in
-query threads. Whoever receives the server's messages answers its ticks, so a reader is heard while
-an entry takes long.
+One task queue, the *lane*, accepts the requests, applies the log and runs the small statements.
+Larger statements run in query threads. The server's ticks are answered by the thread that receives
+them, so a reader stays responsive while it applies a slow entry.
 
 A first statement is refused with DECLINED if no reader can run it, and with NOT_LEADER if this one
-lacks its state. A later statement is refused by ``moving.describe``. In each case nothing was done.
+is not up to date. A later statement is refused by ``moving.describe``. In each case nothing was
+done.
 """
 
 from __future__ import annotations
@@ -90,9 +91,9 @@ class ReaderLinks(Protocol):
 
 
 class Reader(Keeper):
-    """One reader, with all effects passed in. ``disk`` is the server's, and is only read.
+    """A reader's logic, with all I/O passed in. ``disk`` is the server's, and is only read.
 
-    One thread at a time calls ``receive``. The other methods belong to the lane.
+    One thread at a time calls ``receive``. The other methods run in the reader's task queue.
     """
 
     def __init__(
@@ -143,7 +144,7 @@ class Reader(Keeper):
         self._is_borrowing = False  # the value last reported to the server
         self._running = 0  # the number of running statements, as last reported
         self._held: list[tuple[int, int]] = []  # the snapshots in use, as last reported
-        self._held_due = inf  # when to look for transactions whose states the leader must keep
+        self._held_due = inf  # when to next report the snapshots that the leader must keep
         self._executor_index = -1  # the log index of the executor's users and functions
         self._functions: Mapping[str, bytes] | None = None
         self._directory: DatabaseDirectory | None = None
@@ -194,7 +195,7 @@ class Reader(Keeper):
     # ----------------------------------------------------------------- requests
 
     def submit(self, caller: int, batch: Sequence[Request]) -> None:
-        """Take the requests of a gateway, by its key, or of the server."""
+        """Accept a batch of requests. ``caller`` is a gateway's key, or ``SERVER``."""
         executor, now = self.executor, self._clock()
         for request in batch:
             if (context := accept(executor, caller, request, now)) is not None:
@@ -204,7 +205,10 @@ class Reader(Keeper):
                     executor.fail(context, error)
 
     def finish(self) -> float:
-        """End a step of the lane. Returns the seconds after which another one is wanted, or 0."""
+        """Serve the waiting requests, after each batch of tasks.
+
+        Returns the seconds after which to call it again, or 0 if that is not needed.
+        """
         following = self._following
         following.serve()
         wait = self.executor.scheduler.flush()
@@ -336,7 +340,7 @@ class Reader(Keeper):
         self.executor.run(context)
 
     def _note_long(self, context: RequestContext) -> None:
-        """Tell the gateway that a statement takes long, and the server that it may take memory."""
+        """Notify the gateway that a statement is slow, and the server that it may need memory."""
         self._reply(context.gateway, [context.reply(Status.RUNNING).answering(context.request)])
         if not self._is_borrowing:
             self._report(is_borrowing=True)
@@ -370,7 +374,7 @@ class Reader(Keeper):
     # ----------------------------------------------------------------- the state
 
     def _update(self) -> None:
-        """Give the executor the follower's state. Users and functions never go back in time."""
+        """Update the executor from the replica, but never to older users or functions."""
         replica, executor = self.follower.replica, self.executor
         executor.databases = databases = replica.databases
         if replica.applied_index <= self._executor_index:
@@ -474,7 +478,7 @@ def _belongs(database: ServerDatabase, databases: Databases) -> bool:
 
 
 def _follow_directory(database: ServerDatabase, databases: Databases) -> None:
-    """Give a database of an earlier checkpoint its present record, or mark it as dropped."""
+    """Update a database object of an earlier checkpoint: set its record, or mark it dropped."""
     if database.record is not databases.system.record and not _belongs(database, databases):
         record = databases.directory.numbered(database.record.number)
         database.record, database.dropped = record or database.record, record is None

@@ -1,4 +1,4 @@
-"""How many readers a server should have, from the machine's cores and from its reads."""
+"""Chooses the number of a server's reader processes, from its cores and its read load."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ KEPT_SECONDS = 300.0
 
 
 def usable_cores(root: Path = Path("/")) -> int:
-    """The cores on which this process may run, or the lowest quota of its cgroups, rounded down."""
+    """The number of cores that this process may use, given its CPU affinity and cgroup quotas."""
     affinity = getattr(os, "sched_getaffinity", None)
     cores = len(affinity(0)) if affinity else os.cpu_count() or 1
     return max(min([cores, *_quotas(root)]), 1)
@@ -45,7 +45,7 @@ def usable_cores(root: Path = Path("/")) -> int:
 def _quotas(root: Path) -> Iterator[int]:
     for version, folder in cgroup_folders("cpu", root):
         names = ("cpu.max",) if version == 2 else ("cpu.cfs_quota_us", "cpu.cfs_period_us")
-        with suppress(OSError, ValueError):  # "max" is no limit, and so is -1
+        with suppress(OSError, ValueError):  # both "max" and -1 mean no limit
             quota, period = map(int, " ".join((folder / n).read_text() for n in names).split())
             if quota > 0:
                 yield quota // period
