@@ -13,9 +13,9 @@
     │   ├── Outdated                 a newer version has written it: this one cannot go on
     │   └── ServerRemoved            its server was removed from the cluster
     ├── Diverged                     this server's graph is wrong; the process must end
-    ├── Restart                      not a failure: the server continues in a new process ├──
-    NoDiskRoom                   a checkpoint was given up before it filled the disk └── DiskFailure
-    a write or sync failed; the process must end
+    ├── Restart                      not a failure: the server continues in a new process
+    ├── NoDiskRoom                   a checkpoint was given up before it filled the disk
+    └── DiskFailure                  a write or sync failed; the process must end
 """
 
 from __future__ import annotations

@@ -3,9 +3,9 @@
 ===========================  =======================================================================
 a branch or a projection     has the ``User.identity`` of its owner, which no other user ever gets
 a privilege on a database    has the database's number (``roles.py``)
-a privilege about a user     stores a name, which may be a token user's. RENAME USER updates it a
-home                       is a name, since its database need not exist yet. It follows a rename a
-role in a token            is a name. A renamed role's denials still hold for its former names
+a privilege about a user     stores a name, which may be a token user's. RENAME USER updates it
+a home                       is a name, since its database need not exist yet. It follows a rename
+a role in a token            is a name. A renamed role's denials still hold for its former names
 ===========================  =======================================================================
 
 When a name may be reused for something else, its grants are removed, but its denials remain.
