@@ -253,7 +253,7 @@ def concat_values(vectors: Sequence[Vector]) -> Vector:
         return Vector.nulls(Kind.OBJECT, 0)
     if len({(type(vector), vector.kind) for vector in vectors}) == 1:
         return Vector.concat(vectors)
-    # A vector of nothing but nulls takes the form of the others.
+    # Convert each all-null vector to the kind of the longest vector that has values.
     filled = [None if v.null_mask().all() else tightened(v) for v in vectors]
     model = max(filter(None, filled), key=len, default=Vector.nulls(Kind.OBJECT, 1))
     vectors = [
@@ -276,7 +276,7 @@ class EntitySource(Protocol):
 
 
 def materialise(value: Any, root: EntitySource) -> Any:
-    """One engine value as a client sees it: references resolved, containers copied."""
+    """Convert one engine value for the client, replacing references by whole entities."""
     return materialise_column(Vector.objects([value]), root)[0]
 
 

@@ -1,9 +1,9 @@
 """Matches Java's regular expressions with the ``regex`` package, within a time limit.
 
-The package backtracks, so ``(a|aa)+b`` takes exponential time. A match therefore has a time limit,
-and releases the interpreter lock so that heartbeats go on. Both cost more than most matches do. So
-a short text is first tried with the lock held, for a moment; and no timer is set where the
-pattern's structure bounds the work (``regex_translation.py``).
+The package backtracks, so ``(a|aa)+b`` takes exponential time. A match therefore has a timeout, and
+releases the interpreter lock so that heartbeats continue. Both safeguards cost more than most
+matches do. So a short text is first tried with the lock held and a very short timeout. No timeout
+is set if the pattern's structure bounds the work (``regex_translation.py``).
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from rayft.graph.values.regex_translation import translate
 
 __all__ = ["JavaPattern", "compile_pattern", "invalid_pattern"]
 
-# The limit for one string. The package counts the processor time of the whole process.
+# The timeout for matching one string. The ``regex`` package measures it in the processor time of
+# the whole process.
 SECONDS_MAX = 2.0
 # A match that needs at most this many steps runs without a timer: a few milliseconds at worst.
 UNTIMED_STEPS_MAX = 500_000
@@ -56,7 +57,7 @@ class JavaPattern:
         """
         fullmatch = self._compiled.fullmatch
         if len(text) <= self._untimed_chars_max:
-            # False keeps the interpreter lock.
+            # The last argument is ``concurrent=False``, which keeps the interpreter lock.
             return fullmatch(text, None, None, False) is not None
         deadline_check()
         if len(text) <= LOCKED_CHARS_MAX:

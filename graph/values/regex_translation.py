@@ -20,9 +20,11 @@ import regex
 
 __all__ = ["Translation", "translate"]
 
-# The limit on a pattern's characters, also with its repeats unrolled: about 5 MB when compiled.
+# The maximum length of a pattern, both as written and with its repetitions expanded. Such a pattern
+# takes about 5 MB when compiled.
 SIZE_MAX = 20_000
-# After this many atoms comes ``_BARRIER``, which matches everywhere and ends a run of literals.
+# ``_BARRIER`` is inserted after every ``RUN_ATOMS_MAX`` atoms. It matches everywhere, and breaks up
+# long runs of literals, which the ``regex`` package compiles in cubic time.
 RUN_ATOMS_MAX = 64
 _BARRIER = r"(?:\b|\B)"
 
@@ -67,7 +69,7 @@ class Translation:
     repeats: int
 
     def text_chars_within(self, steps_max: int) -> float:
-        """The longest text that surely matches or fails within ``steps_max`` steps; -1 for none."""
+        """The greatest text length for which matching takes at most ``steps_max`` steps, or -1."""
         if self.steps > steps_max:
             return -1
         return (steps_max / self.steps) ** (1 / self.repeats) - 1 if self.repeats else inf
@@ -75,7 +77,7 @@ class Translation:
 
 @dataclass(slots=True)
 class _RegexGroup:
-    """A group whose end has not been read yet, or the whole pattern."""
+    """The parser's state for a group that is still open, or for the whole pattern."""
 
     flags: frozenset[str]
     start: int  # the index in ``_Translator.pieces`` at which the group begins
@@ -89,7 +91,7 @@ def translate(pattern: str) -> Translation:
 
 
 class _Translator:
-    """One pass over a pattern. Most mistakes in it are left for ``regex.compile`` to report."""
+    """Translates a pattern in one pass. Most syntax errors are left to ``regex.compile``."""
 
     def __init__(self, pattern: str) -> None:
         self.pattern = pattern
@@ -173,7 +175,7 @@ class _Translator:
             self.pieces.append(_BARRIER)
         self.operand, self.previous = (len(self.pieces), self.size), "atom"
         self.pieces.append(text)
-        self.size += 1 + len(text) // 32  # a long class takes more room and time
+        self.size += 1 + len(text) // 32  # a long character class costs more memory and time
 
     def add_repeat(self, text: str, least: int) -> None:
         if not self.previous and text[0] == "{":  # with nothing to repeat, a brace is a character
@@ -227,7 +229,7 @@ class _Translator:
         self.operand, self.previous = (group.start, group.size_before), "group"
 
     def character_class(self) -> str:
-        """Read and translate the class that begins here, with the classes nested in it."""
+        """Parse and translate the character class at the current position, and any nested ones."""
         pieces: list[str] = []
         depth, is_first = 0, False
         while depth or not pieces:

@@ -153,7 +153,7 @@ def rank_of(value: Any) -> int:
 
 
 def crs_name(point: Point) -> str:
-    """The coordinate system of a point, as ``crs`` names it."""
+    """The name of a point's coordinate reference system, such as ``wgs-84-3d``."""
     name = "wgs-84" if isinstance(point, WGS84Point) else "cartesian"
     return name + ("-3d" if len(point) == 3 else "")
 
@@ -180,7 +180,7 @@ def as_list(value: Any) -> Sequence[Any]:
 
 
 def equals(a: Any, b: Any, work: Work | None = None) -> bool | None:
-    """``a = b``: ``None`` where it is unknown.
+    """Evaluate Cypher's ``a = b``. Returns None if the result is null.
 
     Raises:
         LimitError: a value nests too deep or is too large (so do the other relations here).
@@ -236,13 +236,17 @@ MIRRORED_OPERATORS = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">="
 
 
 def inequality_holds(operator: str, a: Any, b: Any) -> bool | None:
-    """The result of ``<``, ``<=``, ``>`` or ``>=``; None where the values do not compare."""
+    """Evaluate ``<``, ``<=``, ``>`` or ``>=``; None (null) if the values are not comparable."""
     order = compare(a, b)
     return None if order is None else order in _INEQUALITY_RESULTS[operator]
 
 
 def compare(a: Any, b: Any, work: Work | None = None) -> int | None:
-    """-1, 0 or 1; ``UNORDERED`` where NaN takes part; ``None`` where the values do not compare."""
+    """Compare two Cypher values: -1, 0 or 1 if ``a`` is less than, equal to or greater than ``b``.
+
+    Returns ``UNORDERED`` if a number is compared with NaN, and None if the values are not
+    comparable.
+    """
     if a is None or b is None:
         return None
     cls = type(a)
@@ -263,7 +267,7 @@ def compare(a: Any, b: Any, work: Work | None = None) -> int | None:
         left, right = _temporal_key(rank, a), _temporal_key(rank, b)
         return -1 if left < right else int(left > right)
     if rank in (IDENTIFIER, POINT, DURATION):
-        return 0 if equals(a, b) else None  # neither is less than the other
+        return 0 if equals(a, b) else None  # these types have equality, but no order
     if rank in (NODE, RELATIONSHIP, PATH):
         left, right = order_key(a), order_key(b)
         return -1 if left < right else int(left > right)
@@ -338,7 +342,7 @@ def order_key(value: Any, work: Work | None = None) -> tuple[Any, ...]:
 
 
 def _alternating(path: PathRef) -> tuple[int, ...]:
-    """Node, relationship, node, ...: the order in which a path was walked."""
+    """Return a path's ids in traversal order: node, relationship, node, and so on."""
     ids = [0] * (len(path.nodes) + len(path.relationships))
     ids[::2] = path.nodes
     ids[1::2] = path.relationships
@@ -390,7 +394,7 @@ OWN_GROUP_KEYS = frozenset((str, int, type(None)))
 
 
 def group_key(value: Any, work: Work | None = None) -> Any:
-    """A hashable key equal for equivalent values and no others: for DISTINCT and grouping."""
+    """Return a hashable key for DISTINCT and grouping. Only equivalent values share a key."""
     cls = type(value)
     if cls in OWN_GROUP_KEYS:
         return value

@@ -1,4 +1,4 @@
-"""How large a value is: in memory, and when it is written out.
+"""Measures a value in two ways: its memory, and its element count when fully expanded.
 
 The two differ because lists and maps share their parts. ``tail(list)`` takes only a pointer for
 each element, and ``[x IN list | list]`` takes quadratic time to compare, hash or print.

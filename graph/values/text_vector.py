@@ -1,7 +1,7 @@
-"""Strings as codes in a dictionary.
+"""Dictionary-encoded string columns.
 
-A ``TextVector`` is a STRING vector that makes its Python strings only when somebody reads ``data``.
-The store gives its strings in this form, with a column's heap as the dictionary. Code that knows
+A ``TextVector`` is a STRING vector that builds its Python strings only when ``data`` is read. The
+store returns strings in this form, with a column's heap as the dictionary. Code that is aware of
 the class filters, groups and sorts by ``codes`` instead. Code 0 stands for null.
 """
 
@@ -126,7 +126,7 @@ class TextVector(Vector):
         return TextVector(np.concatenate(codes), own)
 
     def decoded(self, codes: IntArray) -> Vector:
-        """The strings that some codes of the same dictionary stand for, as a plain vector."""
+        """Decode ``codes`` with this vector's dictionary into a plain STRING vector."""
         return Vector(Kind.STRING, self.dictionary.take(codes))
 
 

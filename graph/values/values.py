@@ -23,9 +23,10 @@ Value = Any
 
 
 class _Entity:
-    """What nodes and relationships have in common: their properties by name, as in a dictionary.
+    """The base class of nodes and relationships, with dictionary-style access to properties.
 
-    No length and no iteration: NumPy must take an entity for one value and not for a sequence.
+    It has no ``__len__`` or ``__iter__``, so that NumPy treats an entity as one value and not as a
+    sequence.
     """
 
     __slots__ = ()

@@ -73,7 +73,10 @@ _DTYPES: dict[Kind, Any] = {
 # point read constructs ten vectors.
 @dataclass(slots=True, eq=False)
 class Vector:
-    """One column: ``data`` of the kind's dtype and, for typed kinds, an optional mask."""
+    """One column of a batch: a NumPy array ``data`` with elements of the given ``kind``.
+
+    STRING and OBJECT vectors hold None for null. The other kinds have an optional mask, ``valid``.
+    """
 
     kind: Kind
     data: npt.NDArray[Any]
@@ -84,7 +87,7 @@ class Vector:
 
     @property
     def typed(self) -> bool:
-        """Whether nulls are in ``valid`` (and not ``None`` objects in ``data``)."""
+        """Whether ``data`` has a native dtype, so that nulls are marked in ``valid``."""
         return self.kind < Kind.STRING
 
     def plain_size(self) -> float:
@@ -118,7 +121,7 @@ class Vector:
         return Vector(self.kind, self.data[start:stop], valid)
 
     def with_nulls(self, valid: BoolArray) -> Vector:
-        """This vector with nulls also where ``valid`` is false."""
+        """Return a copy in which the rows where ``valid`` is false are null, too."""
         if self.typed:
             return Vector(self.kind, self.data, valid if self.valid is None else self.valid & valid)
         data = self.data.copy()
@@ -130,7 +133,7 @@ class Vector:
         return None
 
     def to_list(self) -> list[Any]:
-        """Python values; ids for NODE and RELATIONSHIP, ``None`` for null."""
+        """Convert to a list of Python values, with ids for entities and None for null."""
         values: list[Any] = self.data.tolist()
         if self.valid is not None:
             return [v if ok else None for v, ok in zip(values, self.valid.tolist(), strict=True)]

@@ -119,7 +119,7 @@ def _plus_days(date: Date, duration: Duration, extra_days: int) -> Date:
 
 
 def plus(value: Any, duration: Duration) -> Any:
-    """A date, time, moment or duration plus a duration."""
+    """Add a duration to a date, time, date-time or duration."""
     nanos = _nanos(duration)
     if isinstance(value, Duration):
         return exact_duration(

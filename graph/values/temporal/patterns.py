@@ -1,15 +1,15 @@
-"""Dates and times by patterns such as ``yyyy-MM-dd'T'HH:mm:ss``, in the language of Java.
+"""Formats and parses dates and times with Java's patterns, such as ``yyyy-MM-dd'T'HH:mm:ss``.
 
 https://docs.oracle.com/en/java/javase/17/docs/api/java.base/java/time/format/DateTimeFormatter.html
 
-A pattern writes and reads *fields*: year, month, day, hour, minute, second, nano, offset (seconds
-east of Greenwich) and zone (a name). Parts in square brackets are written where there are fields
-for them. Three letters that Java does not have stand for what its ISO formats do: ``I`` is a
-fraction of a second without trailing zeros, ``R`` the name of a zone in brackets, ``T`` an offset
-as in mail. Names are English, and weeks those of ISO 8601.
+A pattern converts between text and *fields*: year, month, day, hour, minute, second, nano, offset
+(seconds east of Greenwich) and zone (a name). A section in square brackets is formatted only if the
+value has its fields. Three letters that Java lacks implement its predefined formats: ``I`` is a
+fraction of a second without trailing zeros, ``R`` a zone name in brackets, and ``T`` an offset as
+in mail headers. Names are English, and weeks follow ISO 8601.
 
-The *strict* patterns are those of Cypher's own functions, where Neo4j leaves everything to Java: no
-names for whole patterns, letters of either case are different, and weeks begin on Sunday.
+Cypher's own functions use *strict* patterns, which Neo4j passes straight to Java. They have no
+predefined names, parse case-sensitively, and begin weeks on Sunday.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ _DAYS: Final = ["Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturda
 _HALVES: Final = ("AM", "PM")
 
 _CLOCK, _OFFSET = "HH:mm[:ss[I]]", "XXXXX"
-# The names that Java and Elasticsearch have for patterns.
+# The predefined patterns of Java and Elasticsearch, keyed by name.
 _NAMED: Final[Mapping[str, str]] = {
     "basic_iso_date": "uuuuMMdd[XXXX]",
     "iso_date": f"uuuu-MM-dd[{_OFFSET}]",
@@ -397,7 +397,7 @@ def _expression(letter: str, count: int, tight: bool, legacy: bool) -> str:
 
 
 def _take(fields: Fields, letter: str, count: int, value: str, legacy: bool) -> None:
-    """Store the text that a pattern's letter has matched in the fields."""
+    """Parse ``value``, the text that a pattern letter has matched, and store it in ``fields``."""
     if letter in "SI":
         digits = value.strip(".")
         whole = legacy and letter == "S"
@@ -466,7 +466,7 @@ def _field_text(letter: str, count: int, fields: Fields, legacy: bool) -> str:
 
 
 def _strict_text(letter: str, count: int, fields: Fields) -> str | None:
-    """Format a letter that only strict patterns have, or that they write differently."""
+    """Format a letter that is specific to strict patterns; None if ``_field_text`` applies."""
     if letter in "zvV":
         _field(fields, "year")
         if not fields.get("zone"):
@@ -607,7 +607,7 @@ def date_pattern(pattern: str, *, legacy: bool = False, strict: bool = False) ->
 
 
 def fields_of(value: Any) -> Fields:
-    """The fields of a date, a time, or both."""
+    """Split a date, time or date-time into its fields: year, month, hour, offset and so on."""
     found: Fields = {}
     if isinstance(value, (Date, DateTime)):
         found.update(year=value.year, month=value.month, day=value.day)

@@ -68,8 +68,8 @@ _PYTZ_YEAR_MAX = 2037
 OFFSET_SECONDS_MAX = 18 * 3600
 UTC: native.tzinfo = native.UTC
 _FIXED_ZONES = (native.timezone, type(pytz.FixedOffset(1)))
-# A timestamp. Where it is rarely read, it is nanoseconds since 1970, because constructing a
-# DateTime takes as long as a short query.
+# A timestamp: a DateTime, or nanoseconds since 1970. Rarely read timestamps stay integers, because
+# constructing a DateTime takes as long as a short query.
 Moment = DateTime | int
 
 
@@ -82,7 +82,7 @@ def fixed_zone(seconds: int) -> native.tzinfo:
 
 
 class Zone(ZoneInfo):
-    """A zone by the data of the ``pytz`` package: the same on every host.
+    """A named time zone that is loaded from the data of ``pytz``, and so equal on every host.
 
     It has the offsets of local mean time to the second (Stockholm in 1818: +00:53:28).
     """
@@ -145,7 +145,7 @@ def _native_moment(value: DateTime, zone: native.tzinfo) -> native.datetime:
 
 
 def offset_seconds(value: Any) -> int | None:
-    """Seconds east of Greenwich of a Time or DateTime at its own moment; ``None`` if local."""
+    """The UTC offset of a Time or DateTime in seconds; None if it has no time zone."""
     zone = value.tzinfo
     if zone is None:
         return None
@@ -187,7 +187,7 @@ def date_time_of(moment: Moment) -> DateTime:
 
 
 def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
-    """The moment ``nanos`` after 1970-01-01T00:00Z on the clock of ``zone`` (``None``: local).
+    """Convert nanoseconds since 1970-01-01T00:00Z to a date-time in ``zone`` (None: no zone).
 
     Raises:
         CypherArgumentError: the year is beyond what a date can have.
@@ -402,12 +402,12 @@ SINGULARS = {
 
 
 def field_name(key: str) -> str:
-    """The usual spelling of a field: ``Year`` and ``YEAR`` mean ``year``."""
+    """Return the canonical spelling of a temporal field, such as ``year`` for ``YEAR``."""
     return _FIELDS.get(key.lower(), key)
 
 
 def component(value: Any, key: str) -> Any:
-    """``value.key`` of a temporal value; ``None`` where the type has no such component."""
+    """Evaluate ``value.key`` for a temporal value; None if its type has no such component."""
     found = _component(value, key)
     usual = key if found is not None else field_name(key)
     return found if usual == key else _component(value, usual)

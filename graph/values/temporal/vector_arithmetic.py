@@ -1,4 +1,4 @@
-"""Sums, distances and truncations of temporal values, computed from their cells (``vector.py``).
+"""Vectorized addition, difference and truncation of temporal values (see ``vector.py``).
 
 The operands come from ``cell_operands``. Each function returns None for unsupported operands. It
 also takes ``single``, the reference implementation for one row of objects. Rows near a daylight
@@ -60,7 +60,7 @@ class _Clocks:
         self.unsure = np.zeros(len(moments), dtype=np.bool_)
 
     def offsets(self, days: IntArray) -> IntArray:
-        """The offset of each row's zone on a day."""
+        """Return the UTC offset of each row's zone on ``days[row]``, and update ``unsure``."""
         found = self._cells[:, OFFSET].copy()
         for place, zone in enumerate(self.zones):
             if isinstance(zone, ZoneInfo):
@@ -73,7 +73,11 @@ class _Clocks:
     def result(
         self, type: TemporalType, columns: tuple[Any, ...], single: Single, *given: TemporalVector
     ) -> Vector | None:
-        """Build the result from its integer columns. ``single`` redoes the ``unsure`` rows."""
+        """Build the result vector from integer ``columns``.
+
+        Rows marked as ``unsure`` are recomputed from the operands ``given`` by the scalar function
+        ``single``.
+        """
         present = ~np.logical_or.reduce([operand.null_mask() for operand in given])
         cells = np.zeros((len(present), 4), dtype=np.int64, order="F")
         for place, column in enumerate(columns):
@@ -102,7 +106,7 @@ def _add_months(days: IntArray, months: IntArray) -> IntArray:
 
 
 def moved(values: TemporalVector, by: TemporalVector, sign: int, single: Single) -> Vector | None:
-    """Dates or date-times plus durations, or minus them if ``sign`` is -1."""
+    """Add durations to dates or date-times, or subtract them if ``sign`` is -1."""
     if values.type not in DATED or by.type is not _T.DURATION:
         return None
     cells, clocks = values.cells, _Clocks(values)
@@ -140,7 +144,10 @@ def truncated(
 
 
 def distance(a: TemporalVector, b: TemporalVector, unit: str, single: Single) -> Vector | None:
-    """The time from ``a`` to ``b`` in ``months``, ``days`` or ``seconds``, or in ``all`` three."""
+    """Compute the duration from ``a`` to ``b`` for each row; None if the types are unsupported.
+
+    ``unit`` is "months", "days", "seconds", or "all" for a duration with all three parts.
+    """
     if a.type not in DATED or b.type not in DATED:
         return None
     clocks = _Clocks(a if a.type is _T.ZONED_DATETIME else b)

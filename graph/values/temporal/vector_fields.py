@@ -1,4 +1,4 @@
-"""The components and the order of temporal values, computed from their cells (``vector.py``).
+"""Vectorized field access and sort keys for temporal values (see ``vector.py``).
 
 Days and months are counted from 1970. The results must equal those of the scalar functions.
 """
@@ -87,12 +87,12 @@ def cell_operands(*vectors: Vector) -> list[TemporalVector]:
 
 
 def month_of(days: IntArray) -> IntArray:
-    """The month of each day."""
+    """Convert days since 1970 to months since 1970."""
     return days.view("M8[D]").astype("M8[M]").view(np.int64)
 
 
 def first_day(months: IntArray) -> IntArray:
-    """The first day of each month."""
+    """Convert months since 1970 to their first days, in days since 1970."""
     return months.view("M8[M]").astype("M8[D]").view(np.int64)
 
 
@@ -111,7 +111,7 @@ def _monday(days: IntArray) -> IntArray:
     return days - (days + 3) % 7
 
 
-# The first day of the unit that each day lies in.
+# For each calendar unit, a function that truncates days to the first day of that unit.
 UNIT_STARTS: dict[str, _Column] = {
     "year": lambda days: first_day(month_of(days) // 12 * 12),
     "quarter": lambda days: first_day(month_of(days) // 3 * 3),

@@ -1,7 +1,7 @@
-"""Reads a column of dates or date-times in the usual form of ISO 8601, without an object for each.
+"""Parses a column of ISO 8601 dates or date-times, without creating an object for each.
 
-Texts of one length become the rows of a matrix of bytes, in which each field has fixed columns.
-Any other form, and any mistake, is left to the parser of single values, which defines the results.
+Texts of equal length become the rows of a byte matrix, in which each field has fixed columns.
+Unusual forms and invalid texts are left to the scalar parser, which defines the correct results.
 """
 
 from __future__ import annotations

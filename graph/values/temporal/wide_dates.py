@@ -69,7 +69,10 @@ class WideDate(Date):
 
 
 def like_ordinal(ordinal: int) -> int:
-    """The nearest ordinal in the years 1 to 9999 with the same day of year and of week."""
+    """Shift a day ordinal into the years 1 to 9999 by whole 400-year cycles.
+
+    The month, day and weekday stay the same.
+    """
     if 1 <= ordinal <= _ORDINAL_MAX:
         return ordinal
     if ordinal < 1:
@@ -129,7 +132,7 @@ def days_in_month(year: int, month: int) -> int:
 
 
 def week_of(date: Date | DateTime) -> tuple[int, int, int]:
-    """(year, week, day) of ISO 8601; the year may differ from that of the date."""
+    """Return the ISO 8601 (week year, week, weekday). The week year may differ from the date's."""
     ordinal = date.to_ordinal()
     like = like_ordinal(ordinal)
     # The first days of the year 1 and the last of 9999 may belong to years that Python lacks.
@@ -139,7 +142,7 @@ def week_of(date: Date | DateTime) -> tuple[int, int, int]:
 
 
 def week_start(year: int, week: int, day: int = 1) -> int:
-    """The ordinal of a day of a week.
+    """Return the day ordinal of an ISO 8601 week date. ``day`` 1 is Monday.
 
     Raises:
         ValueError: the year has no such week.

@@ -1,4 +1,4 @@
-"""The offsets of a named time zone for arrays of days. A zone is asked once for each day."""
+"""Vectorized UTC offsets of a named time zone, looked up once for each distinct day."""
 
 from __future__ import annotations
 
