@@ -71,9 +71,7 @@ def scipy_breadth_first(
 
 
 def _depths(order: Positions, before: Positions, start_count: int, depth_max: int) -> IntArray:
-    """Return the depth of each node in the breadth-first ``order``, truncated after
-    ``depth_max``.
-    """
+    """Return the depths of the nodes in the breadth-first ``order``, up to ``depth_max``."""
     children = np.bincount(before.take(order[start_count:]), minlength=len(before)).take(order)
     # In breadth-first order, if one level ends at index n, the next ends at ``start_count`` plus
     # the number of children of the first n nodes. ``following`` holds these running sums.
@@ -119,9 +117,7 @@ def scipy_dijkstra_block(
 
 
 def tree_of_costs(network: SubgraphNetwork, costs: FloatArray, before: Positions) -> SearchTree:
-    """Build the search tree of the nodes with a finite cost, given their predecessors
-    ``before``.
-    """
+    """Build the tree of the nodes with a finite cost, given their predecessors ``before``."""
     reached = (costs < np.inf).nonzero()[0]
     links = partial(_links, network.subgraph, reached, before)
     route = partial(_route, network.subgraph, reached, before, network.budget)

@@ -156,9 +156,7 @@ class BatchCost:
         self._levels, self._pairs = 0, 0.0
 
     def add_level(self, pairs: int, searches: int) -> None:
-        """Record a level of ``pairs`` (search, node) pairs, whose cost ``searches``
-        searches share.
-        """
+        """Add one level's cost, given its number of (search, node) pairs and of searches."""
         self._levels += 1
         self._pairs += (_LEVEL_PAIRS + pairs) / max(searches, 1)
 

@@ -156,9 +156,7 @@ class NarrowTrails:
         return nodes
 
     def _unchain(self) -> None:
-        """Move the trails in ``_chained`` into the general per-trail lists, such as
-        ``_parents``.
-        """
+        """Move the trails in ``_chained`` into the per-trail lists, such as ``_parents``."""
         for ids in self._chained:
             self._network.budget.check()
             first = len(self._parents)
@@ -175,9 +173,7 @@ class NarrowTrails:
         trails_min: int,
         length_max: int | None,
     ) -> tuple[IntArray, list[int]]:
-        """Extend the trails by some levels. Return the new trails' end nodes and each
-        level's size.
-        """
+        """Extend the trails level by level. Return the new end nodes and each level's size."""
         if self._chained and not incident(frontier.item())[0]:
             return NO_IDS, [0]
         self._unchain()

@@ -41,9 +41,7 @@ _NODE, _NUMBER, _PARENT, _RELATIONSHIP, _DEPTH = range(5)
 
 
 def grown(array: npt.NDArray[_Number], size: int, fill: float) -> npt.NDArray[_Number]:
-    """Return ``array`` if its last axis has ``size`` elements or more, else a padded larger
-    copy.
-    """
+    """Return ``array``, or a padded copy if its last axis is shorter than ``size``."""
     known = array.shape[-1]
     if size <= known:
         return array

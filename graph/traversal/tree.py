@@ -169,9 +169,7 @@ class SearchTree:
 
 
 def lineage(parents: memoryview, last: int, budget: SearchBudget) -> IntArray:
-    """Return the node indexes on the path from the root to ``last``. A root's parent is
-    negative.
-    """
+    """Return the node indexes from the root down to ``last``. A root's parent is negative."""
     budget.check()
     line = []
     while last >= 0:

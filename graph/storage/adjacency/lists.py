@@ -170,9 +170,7 @@ class Adjacency:
         self.groups = buffered.copy() if buffered.is_full else buffered
 
     def remove(self, table: RelationshipTable, numbers: IntArray, nodes: IntArray) -> None:
-        """Record the deletion of one relationship for each element of ``nodes``, which may
-        repeat.
-        """
+        """Record one deleted relationship for each element of ``nodes``, which may repeat."""
         if self._copies:
             self._mark(nodes, numbers)
         nodes = self.packing.slots(nodes)
@@ -360,9 +358,7 @@ class Adjacency:
     def expand(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> Edges:
-        """Return (rows, relationships, neighbours) for the nodes ``ids``, which must not be
-        empty.
-        """
+        """Return (rows, relationships, neighbours) for a non-empty array of node ``ids``."""
         lists, outdated = self._copied(types, ids)
         if lists is not None and outdated is None:
             return lists.expand(ids)

@@ -256,9 +256,7 @@ class AdjacencyRun:
         return RunArrays.of(sorted_entries(chain))
 
     def read(self) -> Views:
-        """Load the run for single-node reads: compute ``type_bits``, and cache and return
-        ``views``.
-        """
+        """Prepare single-node reads: compute ``type_bits``, and cache and return ``views``."""
         offsets, keys, relationships, neighbours, only_type = self.arrays()
         if only_type != ANY_TYPE:
             self.type_bits = 1 << only_type % TYPE_CLASSES

@@ -233,9 +233,7 @@ class Topology:
         return out + into - int(np.count_nonzero(np.asarray(ends) == node))
 
     def entry_count(self, direction: str, types: Selection, node: int) -> int:
-        """A cheap upper bound of a node's degree, which does not check for deleted
-        relationships.
-        """
+        """A cheap upper bound of a node's degree, which may count deleted relationships."""
         out = 0 if direction == "in" else self.outgoing.entry_count(types, node)
         return out if direction == "out" else out + self.incoming.entry_count(types, node)
 

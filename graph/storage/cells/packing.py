@@ -245,9 +245,7 @@ class Packing:
         return self.ids(slots), following
 
     def replaced(self, numbers: range, packs: Sequence[Pack]) -> Packing:
-        """Return a copy in which ``packs`` replace the packs that start in the chunks
-        ``numbers``.
-        """
+        """Return a copy in which ``packs`` replace those starting in the chunks ``numbers``."""
         return Packing([*[pack for pack in self._ordered if pack.first not in numbers], *packs])
 
     def differences(self, other: Packing) -> set[int]:

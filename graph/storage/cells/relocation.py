@@ -73,9 +73,7 @@ class Relocation(NamedTuple):
             yield number, CellArrays.of(names, slots[rows] & CHUNK_MASK, some.tags, some.cells)
 
     def move(self, array: Chunked) -> None:
-        """Move the cells of ``array`` to their new slots, in place. The caller must own the
-        array.
-        """
+        """Move the cells of ``array``, which the caller must own, to their new slots."""
         numbers = self.within(array.order())
         array.replace_chunks(numbers, dict(self.dense_chunks(array, numbers)))
 

@@ -435,8 +435,7 @@ class CellTable(Generic[Dense]):
             self.own_sparse().remove(number, moved)
 
     def _forget_dropped(self, name: int, numbers: list[int]) -> None:
-        """Update the bookkeeping after the array of ``name`` may have dropped chunks in
-        ``numbers``.
+        """Record which of the chunks ``numbers`` the array of a key or label has dropped.
 
         An array without chunks is removed.
         """

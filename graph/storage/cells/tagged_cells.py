@@ -190,9 +190,7 @@ class TaggedCells:
         return out
 
     def _count_change(self, old: int, tag: int) -> None:
-        """Update the counters after a write has changed a cell's type tag from ``old`` to
-        ``tag``.
-        """
+        """Update the counters after a cell's type has changed from ``old`` to ``tag``."""
         if tag != old:
             counts = self.counts
             counts[tag] += tag != NULL

@@ -195,9 +195,7 @@ def _blocks_of(stored: _LegacyGroup) -> list[Block]:
 def write_sides(
     topology: Topology, table: RelationshipTable, type_count: int, sink: Sink
 ) -> Steps[Sides]:
-    """Write the adjacency lists to ``sink`` in version 2. ``topology`` must not change
-    meanwhile.
-    """
+    """Write the adjacency lists to ``sink`` in version 2. They must not change meanwhile."""
     sides: Sides = defaultdict(dict)
     for direction, side in enumerate(topology.sides()):
         for number, group in side.groups.copy().items():

@@ -128,18 +128,14 @@ class Reads(RootState):
         return all(h.size_bytes <= _SHORT_BYTES * h.count and not h.has_large for h in heaps)
 
     def rows_that_fit(self, ids: IntArray, *, of_nodes: bool) -> int:
-        """How many of the first ``ids`` fit into one batch, given the size of their large
-        values.
-        """
+        """How many leading ``ids`` fit into one batch, given the size of their large values."""
         table = self.node_columns if of_nodes else self.relationship_columns
         return len(table.trimmed(ids, None)[0])
 
     def rows_as_objects(
         self, ids: IntArray, keys: tuple[str, ...] | None, *, of_nodes: bool
     ) -> int:
-        """How many of the first ``ids`` fit into one batch when ``keys`` (None: all) are
-        decoded.
-        """
+        """How many leading ``ids`` fit into one batch when ``keys`` (None: all) are decoded."""
         table = self.node_columns if of_nodes else self.relationship_columns
         numbers = None if keys is None else (self.key_names.ids.get(key, -1) for key in keys)
         rows = table.rows_as_objects(ids, numbers)

@@ -227,9 +227,7 @@ def unpack_all(root: RootState) -> Iterator[None]:
 
 
 def _relocate(root: RootState, of_nodes: bool, numbers: range, packs: list[Pack]) -> None:
-    """Replace the packs in the chunks ``numbers``, and move cells and adjacency to the new
-    slots.
-    """
+    """Replace the packs in the chunks ``numbers``, and move their data to the new slots."""
     old = _entities(root, of_nodes).packing
     relocation = Relocation(old, old.replaced(numbers, packs), numbers)
     if of_nodes:
