@@ -190,17 +190,18 @@ def _backup(
 ) -> None:
     """Write the databases of a running cluster to TARGET, while it stays online.
 
-    The backup contains all databases at one moment, with their settings, aliases and denials. Any
-    server can make it, not only the leader. If the cluster has several groups, the backup has one
-    moment for each group. A backup into a folder leaves out a group that does not answer, and says
-    so; the exit status is then 3.
+    The backup is a consistent snapshot of all databases, with their settings, aliases and DENY
+    privileges. Any server can make it, not only the leader. If the cluster has several groups, each
+    group is saved at its own point in time. A backup into a folder leaves out a group that does not
+    answer, and says so; the exit status is then 3.
 
     TARGET is a file, or a URL that ends with .backup. Or it is a folder for several backups, each
     named after its time: a directory, or a URL such as s3://bucket/folder. The backups in a folder
     share their data in its subfolder `blocks`, so each one stores only what has changed.
 
     With --every, all transactions between the backups are archived, too. Then `rayft restore
-    TARGET --until MOMENT` restores them as they were at any moment. --verify says which moments.
+    TARGET --until MOMENT` restores the databases to a point in time. --verify lists the times that
+    can be restored.
     """
     if verify:
         _verify(target)

@@ -155,7 +155,8 @@ _login_options = flags(
         metavar="PASSWORD",
         expose_value=False,
         callback=_keep,
-        help="The password. Other users of this machine can see it here: prefer --password_file.",
+        help="The password. Other users of this machine can see it in the process list: prefer "
+        "--password_file.",
     ),
 )
 
@@ -172,7 +173,11 @@ def _address_flag(*, routed: bool, opens: bool = False) -> Callable[[Any], Any]:
         show_envvar=True,
         help="Address of any server of the cluster: HOST:PORT or neo4j://HOST:PORT. neo4j+s:// "
         "encrypts, and neo4j+ssc:// accepts a self-signed certificate."
-        + (" Or a directory of rayft.open, such as ./graph." if opens else ""),
+        + (
+            " You can also give the data directory of a rayft.open database, such as ./graph."
+            if opens
+            else ""
+        ),
     )
 
 
@@ -186,10 +191,11 @@ _database_flag = click.option(
     envvar="NEO4J_DATABASE",
     help="Database to use.  [environment: NEO4J_DATABASE]",
 )
-# Like ``address_option``, for a command that fails over to other servers. It adds ``database``.
-cluster_option = flags(_address_flag(routed=True), _login_options, _database_flag)
+# Like ``address_option``, for a command that fails over to other servers.
+cluster_option = flags(_address_flag(routed=True), _login_options)
 
 # Like ``address_option`` and ``cluster_option``, for commands that also accept a data directory.
+# ``database_option`` also adds ``database``.
 server_option = flags(_address_flag(routed=False, opens=True), _login_options)
 database_option = flags(_address_flag(routed=True, opens=True), _login_options, _database_flag)
 

@@ -46,6 +46,13 @@ def follow(arguments: Sequence[str]) -> int:
 @click.argument("source", type=ServerAddress(routed=True), required=False)
 @cluster_option
 @click.option(
+    "-d",
+    "--database",
+    metavar="NAME",
+    envvar="NEO4J_DATABASE",  # declared as in earlier releases; its value is ignored
+    help="Follow or take over only this database.  [default: all of them]",
+)
+@click.option(
     "--replace",
     is_flag=True,
     help="Replace the standby's existing graphs with new copies from SOURCE.",
@@ -54,8 +61,9 @@ def follow(arguments: Sequence[str]) -> int:
     "--confirm",
     metavar="CODE",
     help=(
-        "With --replace: confirm that data which SOURCE may lack is discarded. The command prints "
-        "the code when it needs one. The code is valid only for that situation."
+        "With --replace: confirm that the standby's data is discarded, although SOURCE may not "
+        "have all of it. The command prints the code when it needs one. The code is valid only "
+        "for that situation."
     ),
 )
 @click.option(
@@ -82,7 +90,7 @@ def _follow(
     once. Its clients can read, and cannot write. To resume, run this command again, on any host.
     The user name and password are used for both clusters, and need the role admin.
 
-    With --database, only that one is followed or taken over. NEO4J_DATABASE is ignored here.
+    This command ignores the variable NEO4J_DATABASE.
 
     \b
     rayft follow neo4j://10.0.0.1:7687 --address neo4j://10.9.0.1:7687

@@ -37,8 +37,8 @@ def ping(arguments: Sequence[str]) -> int:
 def _ping(address: str) -> None:
     """Write and read through every server, and show how long each takes.
 
-    A write is one entry in the log, which a majority of the servers must store. It changes nothing
-    in the graph. Exit status: 0 if all servers answer, 1 otherwise.
+    The test write is one entry in the log, which a majority of the servers must store. It changes
+    nothing in the graph. Exit status: 0 if all servers answer, 1 otherwise.
 
     If the cluster has several groups, the command writes and reads in each group.
     """

@@ -56,8 +56,8 @@ authentication_options = flags(
     click.option(
         "--auth_oidc_issuer",
         metavar="URL",
-        help="Let clients log on with the tokens of this OpenID Connect issuer, written exactly as "
-        "in their claim iss.",
+        help="Let clients log on with the tokens of this OpenID Connect issuer. The URL must equal "
+        "the tokens' 'iss' claim exactly.",
     ),
     click.option(
         "--auth_oidc_audience",
@@ -78,18 +78,19 @@ authentication_options = flags(
     click.option(
         "--auth_oidc_username_claim",
         metavar="CLAIM",
-        help="The claim with the user's name; sub by default.",
+        help="The token claim that holds the user's name; by default 'sub'.",
     ),
     click.option(
         "--auth_oidc_groups_claim",
         metavar="CLAIM",
-        help="The claim with the user's groups; groups by default. Use dots for nested claims.",
+        help="The token claim that holds the user's groups; by default 'groups'. Use dots for "
+        "nested claims.",
     ),
     click.option(
         "--auth_oidc_group_to_role",
         metavar="GROUP=ROLE,...;...",
-        help="The roles of each group; other groups then have none. Without this flag, each group "
-        "means the role of the same name.",
+        help="Map the groups in a token to roles. A group that is not listed gives no role. "
+        "Without this flag, each group gives the role of the same name.",
     ),
 )
 

@@ -59,7 +59,8 @@ BOLT_FLAGS = (
         metavar="HOST[:PORT]",
         help="Address that clients are told to connect to, if it differs from the one on which"
         " the server listens: a name that is in its certificate, or an address outside of"
-        " a container. Several servers of one command take this port and the next ones.",
+        " a container. If one command starts several servers, they advertise consecutive ports"
+        " from PORT on.",
     ),
     Flag(
         CERT_FLAG,

@@ -334,9 +334,9 @@ _LAUNCH_FLAGS = (
     Flag(
         "--join",
         is_flag=True,
-        help="Start a server that is not yet a member of the cluster, or was added to it later. It"
-        " waits until it is added (ADD SERVER, REPLACE SERVER). The coordination file must "
-        "list this server and the first one; it learns the other members from the cluster.",
+        help="Start a server that is not one of the cluster's original members. A new server waits "
+        "until it is added (ADD SERVER, REPLACE SERVER). The coordination file must list this "
+        "server and the first one; it learns the other members from the cluster.",
     ),
     Flag(
         "--bolt_address",
@@ -356,8 +356,9 @@ _LAUNCH_FLAGS = (
         "--channel_port",
         parse=_integer,
         metavar="PORT",
-        help="Port for the servers on other hosts, besides Ray's ports. The default is the RPC "
-        "port plus 10000, such as 17001 for 7001. Not used if all servers are on one machine.",
+        help="Port on which this server accepts connections from the cluster's other hosts, in "
+        "addition to Ray's ports. The default is the RPC port plus 10000, such as 17001 for "
+        "7001. Not used if all servers are on one machine.",
     ),
     Flag(
         "--transport",
@@ -372,8 +373,8 @@ _LAUNCH_FLAGS = (
         setting="preferred_leaders",
         parse=_server_ids,
         metavar="N[,N...]",
-        help="Id of the server that should lead whenever it is healthy, or several, the most "
-        "preferred first. Give the same list to every server.",
+        help="Id of the server that should lead whenever it is healthy. List several ids in order "
+        "of preference. Give the same list to every server.",
     ),
     Flag(
         "--check_only",

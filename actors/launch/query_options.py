@@ -134,17 +134,17 @@ QUERY_FLAGS = (
         type=click.Choice(ISOLATION_LEVELS),
         default=ISOLATION_LEVELS[0],
         show_default=True,
-        help="Default isolation level of explicit transactions. With snapshot, COMMIT fails if "
-        "another transaction has written the same data. With serializable, it fails if a query "
-        "would now give another result.",
+        help="Default isolation level of explicit transactions. With snapshot, transactions "
+        "conflict only if they write the same data. With serializable, a transaction that writes "
+        "also fails if a concurrent commit has changed a result that it has read.",
     ),
     Flag(
         "--edition",
         type=click.Choice(EDITIONS),
         default=EDITIONS[0],
         show_default=True,
-        help="The edition of Neo4j that dbms.components() names. All features work with both, but "
-        "some libraries, such as cognee, create databases only if it is enterprise.",
+        help="The edition of Neo4j that dbms.components() reports. All features work with both, "
+        "but some libraries, such as cognee, create databases only if it is enterprise.",
     ),
     Flag(
         "--max_databases",
@@ -176,8 +176,8 @@ QUERY_FLAGS = (
         metavar="SECONDS",
         default=str(int(limits.READ_STALENESS_SECONDS_MAX)),
         show_default=True,
-        help="A server that has not been up to date for this long answers no reads of the level "
-        "'bookmark'. 0: no limit.",
+        help="Maximum staleness of reads at the level 'bookmark'. A server that has not been up to "
+        "date for this long does not answer them. 0: no limit.",
     ),
     Flag(
         "--allow_user_functions",

@@ -93,9 +93,9 @@ def shell(arguments: Sequence[str]) -> int:
 def _shell(uri: str | None, address: str, **options: Any) -> None:
     """Type Cypher and see the answers, or run scripts.
 
-    URI is the address of any server of the cluster, such as neo4j://db1:7687 or db1:7687, or a
-    directory of rayft.open, such as ./graph. The shell is interactive unless it gets -c, -f or a
-    script on standard input. :help lists its commands.
+    URI is the address of any server of the cluster, such as neo4j://db1:7687 or db1:7687, or the
+    data directory of a rayft.open database, such as ./graph. The shell is interactive unless it
+    gets -c, -f or a script on standard input. :help lists its commands.
 
     \b
     rayft shell -c 'MATCH (n) RETURN count(n)'

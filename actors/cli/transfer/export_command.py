@@ -61,7 +61,7 @@ def export(arguments: Sequence[str]) -> int:
 @click.option(
     "--force",
     is_flag=True,
-    help="Replace TARGET and all its contents. A database is never replaced.",
+    help="Replace TARGET and all its contents. A database's data directory is never replaced.",
 )
 @database_option
 def _export(
@@ -75,8 +75,8 @@ def _export(
 ) -> None:
     """Write the graph of a running cluster to TARGET, while it stays online.
 
-    The files show the graph at one moment. TARGET is a folder for CSV and Parquet, a file for the
-    other formats, and - for standard output.
+    The export is a consistent snapshot of the graph. TARGET is a folder for CSV and Parquet, a file
+    for the other formats, and - for standard output.
 
     \b
     rayft export graph/                  CSV for rayft import and neo4j-admin

@@ -127,8 +127,9 @@ class _ImportCommand(click.Command):
     "--extract",
     "COLUMN[=LABEL]",
     (
-        "A repeating id column of a denormalized table. Its values become nodes, with the columns "
-        "that depend on it as properties."
+        "Create a node for each distinct value of this column in a denormalized table, such as "
+        "customer_id in orders. Columns that depend on it, such as customer_name, become "
+        "properties of those nodes."
     ),
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
@@ -136,7 +137,7 @@ class _ImportCommand(click.Command):
 @_repeated_option("--null", "TEXT", "Text that means a missing value. Detected by default.")
 @click.option("--create-nodes", is_flag=True, help="Create nodes that are referred to but missing.")
 @click.option(
-    "--append", is_flag=True, help="Add rows without a key even if the graph may have them."
+    "--append", is_flag=True, help="Add all rows that have no key, even if that creates duplicates."
 )
 @click.option(
     "--mapping",
@@ -158,7 +159,7 @@ class _ImportCommand(click.Command):
     "--column",
     multiple=True,
     metavar="NAME=HEADER",
-    help="Read a column as if its header were another, such as 'born=born:date' or "
+    help="Replace a column's header, to set its name or type, as in 'born=born:date' or "
     "'person=:START_ID(Person)'.",
 )
 @_text_option("--delimiter", "", "CHARACTER", "Separator of cells. Detected by default.")
@@ -186,7 +187,9 @@ class _ImportCommand(click.Command):
     help="Type of the :ID columns in files for neo4j-admin.  [default: string]",
 )
 @click.option(
-    "--trim-strings", is_flag=True, help="Trim spaces around cells in files for neo4j-admin, too."
+    "--trim-strings",
+    is_flag=True,
+    help="Trim spaces around cells in files for neo4j-admin, as is done for other files.",
 )
 @click.option("--decimal", type=click.Choice([",", "."]), help="Decimal separator: 1,5 or 1.5.")
 @click.option(
@@ -220,12 +223,13 @@ class _ImportCommand(click.Command):
 @click.option(
     "--skip-missing-nodes",
     is_flag=True,
-    help="Let a refresh leave out the relationships that lack a node.",
+    help="With --refresh: skip relationships whose start or end node does not exist.",
 )
 @click.option(
     "--keep-nodes",
     is_flag=True,
-    help="Let a refresh remove only the label from a node whose row is missing.",
+    help="With --refresh: if a node is missing from the input, remove the table's first label "
+    "from it instead of deleting it.",
 )
 @click.option(
     "--check-only", is_flag=True, help="Read all files, and import nothing. Also --dry-run."
@@ -250,10 +254,10 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     FILES may also be tables of Delta Lake or Iceberg, or addresses: postgresql://, mysql://, s3://,
     https:// and iceberg://. This command reads them, so the servers need no access to them.
 
-    The Bolt address of a running Neo4j or Memgraph in place of FILES copies its graph, indexes and
-    constraints, and compares the counts.
+    To copy a running Neo4j or Memgraph, give its Bolt address in place of FILES. The command copies
+    the graph, indexes and constraints, and then compares the numbers of nodes and relationships.
 
-    A flag's COLUMN may be written TABLE.COLUMN.
+    Where a flag takes a COLUMN, write TABLE.COLUMN to apply the flag to one table only.
 
     \b
     rayft import shop/                   a folder of tables, or an export

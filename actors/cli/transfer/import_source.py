@@ -42,7 +42,8 @@ source_options = flags(
         metavar="NAME",
         envvar=USERNAME_VARIABLE,
         help="User of the source database. The password is read from --source-password-file or "
-        f"from the variable {PASSWORD_VARIABLE}, or for Bolt asked for.  "
+        f"from the variable {PASSWORD_VARIABLE}. Without those, the command prompts for the "
+        "password of a Bolt source.  "
         f"[environment: {USERNAME_VARIABLE}]",
     ),
     click.option(

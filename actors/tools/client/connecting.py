@@ -65,8 +65,8 @@ def connect(
         database: the name of the database to use, if the cluster has several. By default it is the
             user's home database, which is ``neo4j`` unless it was changed. See ``Database.use``.
         directory: start three embedded servers that keep their data in this directory. They stop at
-            ``close``, or when the program ends. A second call shares them. ``open`` is lighter: it
-            needs no Ray, no other process and no port.
+            ``close``, or when the program ends. A second call with the same arguments reuses these
+            servers. ``open`` is lighter: it needs no Ray, no other process and no port.
         port: the embedded servers listen for Bolt on 127.0.0.1 at this port and the next two.
         namespace: is ignored; it is accepted for older programs.
         allow_user_functions: whether the embedded servers run functions from ``register``.
@@ -144,21 +144,22 @@ def open(
 ) -> Database:
     """Open a database inside this process, and return a handle to it.
 
-    It is a cluster of one server that needs no Ray, no other process and no port. Each write is on
-    disk before it is acknowledged. Opening the directory again in this process shares the database,
-    which is closed with its last handle, or when the program ends.
+    The database runs as a single server that needs no Ray, no other process and no port. Each write
+    is on disk before it is acknowledged. Opening the directory again in this process shares the
+    database, which is closed with its last handle, or when the program ends.
 
     Args:
         directory: where the data is; it is created if it is missing. By default the database is
             temporary: it is removed when it is closed, and so its writes are not synced.
         database: as for ``connect``.
         shared: let the processes of this user on this host open the directory at the same time.
-            The first one serves it to the others; when it ends or is killed, another takes over.
+            The first process runs the database for the others; when that process ends or is killed,
+            another takes over.
         read_only: change no file, and refuse writes. Any number of processes can open a directory
             this way, even on a read-only volume, while none has it open for writing.
         import_directory: where LOAD CSV finds files. By default it reads none.
-        allow_user_functions: whether ``register`` works, and functions that are stored in the
-            directory run. By default they do not.
+        allow_user_functions: whether Python functions may be registered with ``register``, and
+            whether those that were registered earlier may run. False by default.
         memory_limit_mib: the memory limit of the whole process. Near it, large queries are stopped,
             and writes that add data are refused. By default nearly all of the machine or container.
         query_memory_limit_mib: the memory that one query may hold; by default 1,024 MiB.
@@ -173,9 +174,11 @@ def open(
             ``"neo4j"``.
 
     Raises:
-        ConfigurationError: an argument is wrong, or differs from that of the open database.
-        RayftError: another process has the directory open in another way, or it belongs to a
-            cluster of several servers, or it is damaged. The message says which.
+        ConfigurationError: an argument is invalid, or this process has already opened the directory
+            with different arguments.
+        RayftError: the directory is open in another process with an incompatible mode (see
+            ``shared`` and ``read_only``), belongs to a cluster of several servers, or is damaged.
+            The message says which.
     """
     _check_system("rayft.open")
     _check_threads()

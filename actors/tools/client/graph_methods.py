@@ -55,7 +55,7 @@ class GraphMethods:
         raw: bool = False,
         replace: bool = False,
     ) -> dict[str, int]:
-        """Write the graph at one moment, or the rows of a query, as ``rayft export`` does.
+        """Write a snapshot of the graph, or the rows of a query, as ``rayft export`` does.
 
         ::
 

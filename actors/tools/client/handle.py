@@ -119,16 +119,16 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         return self._runner.database
 
     def use(self, name: str | None) -> Database:
-        """Return a handle to another database of the same cluster, or with None to the home one.
+        """Return a handle to another database of the cluster. None means the home database.
 
         ::
 
             db.query("CREATE DATABASE sales IF NOT EXISTS")
             sales = db.use("sales")
 
-        This handle keeps using its own database. The new one shares its connections and its
-        ``bookmark``, so it costs next to nothing, need not be closed, and ends when this one is
-        closed. No server is asked: if the database does not exist, its queries raise
+        This handle keeps using its own database. The new handle shares this one's connections and
+        ``bookmark``. So it is cheap to create, and is closed together with this one. ``use``
+        contacts no server: if the database does not exist, the new handle's queries raise
         ``QueryError``.
         """
         return self._sharing(Database, name)
@@ -143,9 +143,10 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     def as_of(self, position: datetime | int | str) -> Database:
         """Return a read-only handle to this handle's database as it was at an earlier time.
 
-        ``position`` is a moment with a time zone, an earlier value of ``bookmark``, or either as a
-        string. The database must keep its past (the option ``pastRetention``). As with ``use``, no
-        server is asked yet. ``branch`` of the new handle makes a branch that begins in that state.
+        ``position`` is a ``datetime`` with a time zone, an earlier value of ``bookmark``, or either
+        as a string. The database must keep its past (the option ``pastRetention``). Like ``use``,
+        this call contacts no server. Call ``branch`` on the new handle to get a writable copy of
+        that past state.
         """
         return self.use(past_name(self.name, position))
 
@@ -166,10 +167,11 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
                 trial.merge()
 
         Args:
-            name: by default a unique one. Other clients use the branch as ``database@name``.
-            expires_in: the seconds after which the branch drops itself, so that a program that
-                crashes leaves nothing behind: a day by default, with or without a name. With None
-                it stays until it is dropped.
+            name: the branch's name; by default a unique name is generated. Other clients use the
+                branch as ``database@name``.
+            expires_in: the seconds after which the branch is dropped automatically, so that a
+                crashed program leaves nothing behind. The default is a day, even for a named
+                branch. With None, the branch never expires.
             replace: drop a branch that has this name already, instead of raising ``QueryError``.
         """
         return create_branch(self, partial(self._sharing, Branch), name, expires_in, replace)
@@ -177,7 +179,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     def open_branch(self, name: str) -> Branch:
         """Return a handle to an existing branch of this handle's database, to diff or merge it.
 
-        The end of a ``with`` block does not drop it. Raises ``QueryError`` if there is none.
+        The end of a ``with`` block does not drop the branch. Raises ``QueryError`` if the branch
+        does not exist.
         """
         return open_branch(self, partial(self._sharing, Branch), name)
 
@@ -201,8 +204,9 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
 
         Args:
             labels, types, features, edge_features, timeout: as for ``subgraph``, for each call.
-            freeze: keep the present state in a branch until the sampler is closed. That needs the
-                privilege ``BRANCH``. With False, each call reads the current data.
+            freeze: sample from a fixed snapshot, which is kept in a branch until the sampler is
+                closed. That needs the privilege ``BRANCH``. With False, each call reads the current
+                data.
             expires_in: the seconds after which that branch drops itself, as for ``branch``.
 
         Raises ``QueryError`` if the branch cannot be created.
@@ -224,8 +228,9 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     def bookmark(self) -> int:
         """The newest log index that this handle has read or written.
 
-        Set it to another handle's bookmark to be sure to read that handle's writes. ``outcome``
-        takes it as ``since``. In a cluster with several groups, the number also names a group.
+        Set it to another handle's bookmark to be sure to read that handle's writes. You can also
+        pass it as ``since`` to ``outcome``. In a cluster with several groups, the number also
+        encodes which group's log it refers to.
         """
         return self._runner.bookmark
 
@@ -271,7 +276,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
                 changed.
             timeout: the time limit in seconds.
             transaction_id: an idempotency key of 1 to 128 bytes. A second write with the same key
-                is not executed and returns no rows. ``outcome`` looks a key up.
+                is not executed and returns no rows. ``outcome`` tells whether the write with a
+                given key was committed.
 
         Raises:
             QueryError: the query failed; see its ``retryable`` and ``outcome``.
@@ -355,8 +361,8 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             parameters: as for ``query``.
             override_num_blocks: the number of read tasks; two for each CPU of the Ray cluster, if
                 none is given.
-            timeout: for how many seconds the servers keep that state; as long as a query may run,
-                if none is given. A task that begins later fails.
+            timeout: for how many seconds the servers keep the snapshot that the tasks read. The
+                default is the time limit of a query. A task that starts after that time fails.
 
         Raises ``MissingPackageError`` without Ray Data: ``pip install 'ray[data]'``.
         """
@@ -378,7 +384,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     ) -> WriteSummary:
         """Run a statement for each row of a frame or of a Dataset of Ray Data, exactly once.
 
-        The statement finds the row as a map in ``row``::
+        The statement gets each row as a map in the variable ``row``::
 
             db.write(people, "MERGE (p:Person {id: row.id}) SET p.age = row.age")
 
@@ -421,15 +427,16 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
                 column. A missing value sets no property.
             label: one label or several. Existing nodes are matched by the first.
             key: the column or columns that identify a node. They get a uniqueness constraint, and
-                a row whose node exists updates it. Without a key, a row adds nothing if the graph
-                had a node with the same properties.
-            append: rows without a key always become new nodes.
+                a row whose node exists updates it. Without a key, a row is skipped if a node with
+                the same properties existed before the import.
+            append: without ``key``, create a node for every row, even if an identical node exists.
 
         Raises:
-            FrameError: a key is missing or repeats, and nothing was written; or a row cannot be
-                stored, and the rows before it may stay. The message says which.
-            QueryError, NotReachable: a part may have been written. Unless ``append`` is set, the
-                same call completes the import and creates no duplicates.
+            FrameError: a key is missing or duplicated, in which case nothing was written. Or a row
+                cannot be stored, in which case earlier rows may have been written. The message says
+                which.
+            QueryError, NotReachable: a part may have been written. Unless ``append`` is set,
+                repeating the call completes the import and creates no duplicates.
         """
         from rayft.actors.tools.client.bulk.frame_import import import_nodes
 
@@ -453,16 +460,17 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
             db.import_relationships(saw, "SAW", start=("Person", "who"), end=("Film", "film_id"))
 
         Args:
-            start, end: ``(label, column)``, where the column holds the key that the label has a
-                uniqueness constraint for; or ``(label, {property: column, ...})``.
+            start, end: how a row finds its two nodes. ``(label, column)`` matches the column
+                against the label's uniqueness constraint. ``(label, {property: column, ...})``
+                names the properties to match.
             key: the columns that tell the relationships between two nodes apart, so that a row
                 updates its relationship. If two nodes have at most one such relationship, name the
-                columns of both ends. Without a key, a row adds nothing if the graph had an equal
-                relationship.
-            missing_nodes: what happens if a row's node does not exist: an error before the first
-                write, a new node (with the key ``id``, if its label is new), or the row is left
-                out. ``"skip"`` also leaves out rows in which an end is a missing value.
-            frame, append: as for ``import_nodes``, which also says what is raised.
+                columns of both ends. Without a key, a row is skipped if an identical relationship
+                existed before the import.
+            missing_nodes: what happens if a row's node does not exist. ``"raise"`` fails before the
+                first write. ``"create"`` creates the node, with the key ``id`` if its label is new.
+                ``"skip"`` skips the row, and also rows whose start or end is null.
+            frame, append: as for ``import_nodes``, which raises the same exceptions.
         """
         from rayft.actors.tools.client.bulk.frame_import import import_relationships
 
@@ -477,10 +485,11 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         type: str | None = None,
         key: str | None = "id",
     ) -> ImportSummary:
-        """Import a graph of NetworkX, of any of its four kinds. Attributes become properties.
+        """Import a NetworkX graph or multigraph, directed or not. Attributes become properties.
 
-        An undirected edge becomes one relationship. A second import updates what the first has
-        made, except that a changed edge of a multigraph is a new one.
+        An undirected edge becomes one relationship. A second import updates the nodes and
+        relationships of the first. In a multigraph, however, a changed edge is added as a new
+        relationship.
 
         Args:
             label: the label of all nodes. By default each one's attribute ``labels``, or ``Node``.
@@ -505,16 +514,16 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
 
         The files are tables (CSV, JSON, Parquet, Excel, SQLite), GraphML or Cypher scripts, which
         this process reads. Labels, keys and relationships are guessed; the summary says how. Rows
-        that are left out cause a ``UserWarning``. The same call continues an interrupted import.
+        that are left out cause a ``UserWarning``. To resume an interrupted import, repeat the call.
 
         Args:
-            paths: also tables of Delta Lake or Iceberg, and addresses as strings, such as
+            paths: files, folders, Delta Lake or Iceberg tables, or URLs as strings, such as
                 ``"postgresql://ada@host/shop"``, ``"s3://bucket/shop/"`` or ``"https://..."``.
-            options: the command's flags about files, with underscores, such as ``delimiter=";"``,
-                ``mapping="shop.yaml"`` or ``undo=True``. ``start`` and ``end`` stand for ``--from``
-                and ``--to``. A flag that may be repeated takes a list or a dictionary, too.
-                ``save_mapping="shop.yaml"`` only writes that file. ``source_password`` is the
-                password of a SQL database.
+            options: the flags of ``rayft import`` for files, as keywords with underscores, such as
+                ``delimiter=";"``, ``mapping="shop.yaml"`` or ``undo=True``. ``start`` and ``end``
+                stand for ``--from`` and ``--to``. A flag that may be repeated takes a list or a
+                dictionary, too. ``save_mapping="shop.yaml"`` only writes that file.
+                ``source_password`` is the password of a SQL database.
 
         Raises:
             FrameError: a file cannot be imported, or is ambiguous. The message says what
@@ -568,9 +577,9 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         """Write a backup to a file, and return a description of its contents.
 
         The backup holds the database that this handle names, or all databases if it names none.
-        They stay in service. The backup shows one moment for each group of servers, and includes
-        all that this handle has seen or written. An existing file is replaced only when the new one
-        is complete. Raises ``QueryError`` or ``BackupRefused``.
+        The databases stay online. The backup is a consistent snapshot of each group of servers, and
+        includes all that this handle has seen or written. An existing file is replaced only when
+        the new one is complete. Raises ``QueryError`` or ``BackupRefused``.
 
         Args:
             users: also save users, the hashes of their passwords, roles and privileges.
@@ -598,10 +607,10 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     ) -> BackupHead:
         """Restore a backup file, and return a description of it.
 
-        If this handle names a database, the backup's graph becomes that of this database. Otherwise
-        all databases of the backup are restored under their own names. A missing database is
-        created, and each one changes atomically on all servers. DENY privileges are restored with
-        the data; if some cannot be, a ``UserWarning`` says who can now read the data.
+        If this handle names a database, the backup is restored into that database. Otherwise all
+        databases of the backup are restored under their own names. A missing database is created,
+        and each one changes atomically on all servers. DENY privileges are restored with the data;
+        if some cannot be, a ``UserWarning`` says who can now read the data.
 
         Args:
             replace: whether a database that is not empty may be overwritten.
@@ -646,7 +655,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         Args:
             name: the name in Cypher, which may have dots. By default the function's own.
             columns: a procedure's column names, or a mapping of them to types; each row is a tuple
-                of values, or a dictionary. Without them there is one, ``value``.
+                of values, or a dictionary. By default a procedure has one column, ``value``.
             right: what a user needs to call it: read, write, load, schema or administer.
                 With "write", a procedure can change the graph through ``graph.query``.
 
@@ -680,7 +689,7 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         return self._pool.serve(port)
 
     def close(self) -> None:
-        """Close the handle's connections. A database of this program stops with its last handle.
+        """Close the handle's connections. Closing the last handle stops an embedded database.
 
         A handle that ``use`` has returned has no connections of its own, so this does nothing.
         """
@@ -1018,10 +1027,11 @@ class Sampler(SamplerMethods):
     """Draws neighbourhoods and random walks on the servers, as ``Database.sampler`` returns it.
 
     Threads may share it, and it can be passed to Ray's actors and tasks. The same arguments and
-    ``seed`` give the same result on every server. A call whose server is lost is made again.
-    ``database`` is a handle to the sampled state, for queries such as that for the training set.
-    Do not write through it: that changes the samples, and closing a frozen sampler discards it.
-    The end of a ``with`` or ``async with`` block closes the sampler.
+    ``seed`` give the same result on every server. A call is retried if its server fails.
+    ``database`` is a handle to the sampled graph; use it, for example, to query the training set.
+    Do not write through that handle. A write changes the samples, and with ``freeze=True`` it is
+    lost when the sampler is closed. The end of a ``with`` or ``async with`` block closes the
+    sampler.
     """
 
     database: Database

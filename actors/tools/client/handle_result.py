@@ -501,19 +501,20 @@ class Result:
         """Return the result's nodes, relationships and paths as arrays, each entity once.
 
         The arguments are those of ``Database.subgraph``. An end of a relationship has properties
-        only if the result has that node. Raises ``FrameError``; the call can then be repeated.
+        only if the result has that node. Raises ``FrameError`` if a feature is unusable, such as a
+        missing one without a default. You can then call the method again with other arguments.
         """
         return subgraph_of(self._gathered_entities(), features, edge_features)
 
     def to_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
         """Return the result's nodes, relationships and paths as a graph of NetworkX.
 
-        Keys are ids. Properties are attributes, and so are a node's ``labels`` and a relationship's
-        ``type``; a property of that name gets an underscore: ``type_``. A later call gives the same
-        graph again.
+        Nodes and edges are keyed by their ids. Properties become attributes, and so do a node's
+        ``labels`` and a relationship's ``type``. A property whose name collides with those gets an
+        underscore, as in ``type_``. A later call gives the same graph again.
 
         Args:
-            flat: attributes are only text, numbers and truth values, so that NetworkX can write
+            flat: convert all attributes to strings, numbers or Booleans, so that NetworkX can write
                 the graph to files: labels are ``":Person:Writer"``, lists are JSON, and dates are
                 ISO 8601. Otherwise labels are a tuple, and properties are as in a record.
         """

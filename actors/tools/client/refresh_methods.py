@@ -40,23 +40,26 @@ class RefreshMethods:
 
             print(db.refresh_nodes(airports, "Airport", key="code"))
 
-        A node without a row is deleted, with its relationships. A missing value removes its
-        property, and properties for which the frame has no column stay. A refresh is several
-        transactions, with the deletions last; to make it atomic, run it in a ``branch`` and merge
-        that.
+        A node that is missing from the frame is deleted, with its relationships. A missing value
+        removes its property, and properties for which the frame has no column stay. A refresh is
+        several transactions, with the deletions last; to make it atomic, run it in a ``branch`` and
+        merge that.
 
         Args:
             frame, label, key: as for ``import_nodes``. With several labels, the first one selects
-                the nodes to refresh: ``["Person", "Pilot"]`` deletes all other persons.
+                the nodes to refresh: ``["Person", "Pilot"]`` deletes every ``Person`` that is not
+                in the frame.
             dry_run: only report what would be done.
-            max_removed: the greatest fraction of the label that may be deleted; 1 allows all.
-            keep_nodes: a node without a row only loses the first label. With ``["Pilot",
-                "Person"]``, a former pilot stays a person, and an existing person can become a
-                pilot.
+            max_removed: the maximum fraction of the label's nodes that may be deleted; 1 allows
+                all.
+            keep_nodes: a node that is missing from the frame is not deleted, and only loses the
+                first label. With ``["Pilot", "Person"]``, a former pilot stays a person, and an
+                existing person can become a pilot.
 
         Raises:
-            FrameError: a row is bad or breaks a constraint, or too much would be deleted, and
-                nothing was written; or a write is refused. The message says what stays.
+            FrameError: a row is invalid or violates a constraint, or ``max_removed`` would be
+                exceeded. In these cases nothing was written. It is also raised if the database
+                refuses a write; the message then says what was written.
             QueryError, NotReachable: a part may have been written. Repeat the call to finish.
         """
         from rayft.actors.tools.client.bulk.frame_import import refresh_nodes
@@ -83,8 +86,8 @@ class RefreshMethods:
             frame, start, end, missing_nodes: as for ``import_relationships``.
             key: the columns that tell the relationships between two nodes apart. Without a key, a
                 row updates the most similar relationship that no other row matches exactly.
-            dry_run, max_removed: as for ``refresh_nodes``, which also says what stays and what is
-                raised.
+            dry_run, max_removed: as for ``refresh_nodes``. That method also describes the
+                exceptions, and which properties are kept.
         """
         from rayft.actors.tools.client.bulk.frame_import import refresh_relationships
         from rayft.actors.tools.transfer.refresh.run import RefreshOptions
@@ -104,11 +107,12 @@ class RefreshMethods:
         """Synchronize the graph with the tables in files, as ``rayft import --refresh`` does.
 
         Args:
-            dry_run, max_removed, keep_nodes: as for ``refresh_nodes``, which also says what stays
-                and what is raised.
-            skip_missing_nodes: leave out the relationships that lack a node. By default they are
-                bad rows.
-            options: those of ``import_files`` that say how the files are read and what they mean.
+            dry_run, max_removed, keep_nodes: as for ``refresh_nodes``. That method also describes
+                the exceptions, and which properties are kept.
+            skip_missing_nodes: skip relationships whose start or end node does not exist. By
+                default such a row stops the refresh.
+            options: the options of ``import_files`` for parsing the files and mapping them to the
+                graph.
         """
         from rayft.actors.tools.client.bulk.file_import import refresh_files
         from rayft.actors.tools.transfer.refresh.run import RefreshOptions

@@ -36,7 +36,8 @@ _Table = tuple[str, list[str], list[list[Any]]]
 class Schema:
     """The schema of a graph, in plain dictionaries and lists.
 
-    Printing it gives a short text, also for a language model. A notebook shows a picture.
+    Printing a schema gives a short description, which also suits the prompt of a language model. A
+    notebook shows the schema as a diagram.
 
     Attributes:
         labels: for each label, its ``count`` of nodes, and ``properties`` with the names of the

@@ -36,7 +36,7 @@ class ServerMethods:
         return self._ask("SHOW STORAGE INFO").all()
 
     def raft_info(self) -> list[dict[str, Any]]:
-        """Return the role, term, leader and indexes of each server that answers."""
+        """Return the role, term, leader and log indexes of each server that answers."""
         rows = self._ask("CALL rayft.handle.servers()", read=True)
         return [ast.literal_eval(row["status"]) for row in rows]
 
@@ -49,11 +49,12 @@ class ServerMethods:
     ) -> str:
         """Add a waiting server at ``address`` (host:rpc_port), and return a message.
 
-        The server votes as soon as it has caught up; ``servers`` shows its progress. A ``learner``
-        never votes. A ``witness`` votes and keeps the log, but holds no graph.
+        A server waits if it was started with ``--join``. It votes as soon as it has caught up;
+        ``servers`` shows its progress. A ``learner`` never votes. A ``witness`` votes and keeps the
+        log, but holds no graph.
 
-        Like all changes of membership, this raises ``QueryError``. Its ``outcome`` is "not done" if
-        the change was refused, and "unknown" if the leader was lost meanwhile.
+        Like all membership changes, this raises ``QueryError`` on failure. The error's ``outcome``
+        is "not done" if the change was refused, and "unknown" if the leader was lost meanwhile.
         """
         return self._changed(AddServer(server_id, address, learner, witness))
 

@@ -62,7 +62,7 @@ class Subgraph:
     batch_size: int | None = None
 
     def positions(self, node_ids: Any) -> Array:
-        """Return the number of each node in an array of ids, or -1 if it is not here."""
+        """Map node ids to their positions in this subgraph; -1 for a node that is not in it."""
         return RowNumbering(self.node_ids).positions(id_array(node_ids))
 
     def adjacency(self, weight: str | None = None) -> Any:

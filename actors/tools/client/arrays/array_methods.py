@@ -41,9 +41,10 @@ class ArrayMethods:
 
         Args:
             labels, types: a name, or several of which any one must match. By default all.
-            features, edge_features: the properties of nodes and of relationships to read. A
-                mapping gives each a default for where it is missing, or None for no default.
-                Lists of numbers and vectors become one matrix of their stored type.
+            features, edge_features: the properties of nodes and of relationships to read. To give
+                defaults for missing values, pass a mapping such as ``{"age": 0}``, in which None
+                means no default. Lists of numbers and vectors become one matrix of their stored
+                type.
             timeout: the time limit in seconds.
 
         Raises:
@@ -68,7 +69,8 @@ class ArrayMethods:
     ) -> ray.data.Dataset:
         """Return a Dataset as ``read`` does, but with embeddings as one matrix per batch.
 
-        A column that is a matrix in ``Result.to_numpy`` is a tensor of that type in all blocks.
+        A column that ``Result.to_numpy`` would return as a matrix becomes a tensor column, with the
+        same dtype in all blocks.
         """
         from rayft.actors.tools.client.ray_datasets import read_dataset
 

@@ -63,10 +63,11 @@ class SamplerMethods:
         drawn, as messages flow in a graph neural network.
 
         Args:
-            nodes: the seed nodes' ``id(n)``, without duplicates. They come first, in this order.
+            nodes: the seed nodes' ``id(n)``, without duplicates. These nodes come first in the
+                sample, in this order.
             fan_outs: for each hop, the maximum number of relationships per node: up to 1,000, or -1
                 for all.
-            seed: an integer that is not negative.
+            seed: the random seed, a non-negative integer.
             direction: whether a node's incoming or outgoing relationships are drawn, or both.
 
         Raises:
@@ -155,7 +156,8 @@ class SamplerMethods:
     def walks(self, nodes: Any, steps: int, *, seed: int, direction: Direction = "out") -> Array:
         """Return a uniform random walk from each node, as a row of ``steps + 1`` ids.
 
-        A node may be given several times. A dead end pads its row with -1. Raises ``QueryError``.
+        A node may be given several times. If a walk reaches a dead end, the rest of its row is -1.
+        Raises ``QueryError``.
         """
         ids = id_array(nodes).tobytes()
         pages = self._read("walks", nodes=ids, steps=steps, seed=seed, direction=direction)

@@ -13,7 +13,8 @@ class ImportSummary:
     """The counts of an import from Python.
 
     ``matched`` counts the nodes and relationships that the graph had already; those that were found
-    by a key have the new values now. ``rows_skipped`` counts rows that lacked one of their nodes.
+    by a key have the new values now. ``rows_skipped`` counts rows whose start or end node was
+    missing.
     """
 
     nodes_created: int = 0

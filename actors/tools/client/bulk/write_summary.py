@@ -21,8 +21,9 @@ _NOTIFICATIONS_MAX: Final = 100
 class WriteSummary:
     """The result of ``write``: the number of ``rows``, and the changes that they have made.
 
-    The changes of a batch are not counted if its answer was lost with a server, or with a task of
-    Ray. ``warnings`` has the server's warnings, and one for each column that the rows lack.
+    The counts can be too low: they omit a batch whose response was lost because a server or a Ray
+    task failed. ``warnings`` has the server's warnings, and one for each column that the statement
+    reads but the input lacks.
     """
 
     rows: int = 0
