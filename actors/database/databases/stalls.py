@@ -31,7 +31,7 @@ class Cause(Enum):
 
 
 class Stalls:
-    """Records a database's latest stall for each cause and trigger, as a counter or a time.
+    """Records a database's latest stall for each cause and trigger, as a number (see ``Cause``).
 
     One thread writes them, and any thread may read them.
     """

@@ -67,8 +67,8 @@ def changes_only_catalog(context: RequestContext) -> bool:
 def check_catalog_access(prepared: Prepared, begin: Begin) -> None:
     """Check a writing statement in a read-mode transaction, which may change only projections.
 
-    Raises ``CHANGES_CATALOG`` if the gateway must retry on the leader, and the error for a write in
-    read mode if a ``catalog_only`` transaction writes anything else.
+    Raises the error for a write in read mode if a ``catalog_only`` transaction writes anything
+    else. Raises it with the detail ``CHANGES_CATALOG`` if the gateway must retry on the leader.
     """
     if begin.read_only and prepared.only_catalog:
         error = write_in_read_mode()

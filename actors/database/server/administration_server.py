@@ -173,7 +173,7 @@ class Administrator:
     Args:
         core: the Raft core, which is given membership changes, reads and transfers.
         reply: sends a reply to a gateway.
-        place, incarnation: this server's location and restart count.
+        place, incarnation: this server's location, and how often it has been started.
         silent_ms: the time without an answer after which a server counts as down.
         unhealthy: returns the servers' health problems, by id.
         has_users: returns whether the cluster has users, so that clients should have to log on.

@@ -84,7 +84,7 @@ class ReaderActor:
             module_path: the server's ``sys.path``, so that users' functions find their modules.
             slot: the number in the name of the log file.
             channel: the server's endpoints and secret, and its number for this reader.
-            board: the path of the server's shared-memory ring buffer; empty if it has none.
+            board: the path of the server's shared memory (``readers/board.py``); empty if none.
             directory: the path and the inode of the directory that the server has locked.
         """
         if version != installed_version():

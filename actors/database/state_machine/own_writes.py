@@ -56,7 +56,7 @@ class OwnWrites:
 
         ``then`` is called exactly once, in this thread, and at once if the statement is invalid.
         The queue's limits do not apply, so the caller must limit how many writes it has in
-        progress. With a ``trigger``, the write runs that trigger's queued runs in place of the
+        progress. With a ``trigger``, the write executes that trigger's queued runs in place of the
         statement.
         """
         executor, identity = self._executor, next(self._ids)

@@ -39,7 +39,7 @@ class TriggerBacklogs:
         self._resting: dict[tuple[ServerDatabase, str], float] = {}
 
     def turn(self) -> None:
-        """Start a write for each trigger that has queued runs and no write in progress."""
+        """Start a write for each trigger with committed, queued runs and no write in progress."""
         backlogged = self._replica.databases.backlogged
         if not (backlogged and self._replica.leading_term):
             return

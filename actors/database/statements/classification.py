@@ -1,7 +1,8 @@
 """Classifies a statement's text as a command or an ordinary query.
 
 Queries are cached, so a repeated one costs one lookup. Other text is parsed in full only if its
-first words begin a command. Commands are never cached, since they may contain passwords.
+first words begin a command, or if that is needed to find its USE clauses. Commands are never
+cached, since they may contain passwords.
 """
 
 from __future__ import annotations

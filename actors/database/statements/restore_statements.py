@@ -25,7 +25,7 @@ RESTORE DATABASE PART ($restore, $offset, $data)
 
 RESTORE DATABASE END ($restore)
     Installs the received data as the graph of the session's database. $tops (JSON) lists the top
-    blocks of each branch and of its base.
+    blocks, two for each branch: first that of its base, then its own.
 
 RESTORE DATABASE CANCEL ($restore)
     Abandons the restore.

@@ -120,7 +120,8 @@ class BlockTable:
     It does not change once its checkpoint is written.
 
     Args:
-        recent: rows that override the sorted ``settled`` ones; one without references deletes.
+        recent: rows that override the sorted ``settled`` ones. A row without references marks its
+            block as deleted.
         used: the live bytes of each file that has any, with padding and the settled rows.
         size: the bytes of all live blocks.
     """

@@ -2,8 +2,8 @@
 
 One call that holds the interpreter's lock, such as a sort or a user's function, stops all threads
 of a server, and so its heartbeats. The gateway is another process. It checks the server's liveness
-record, or pulse, (``rpc/pulse.py``) once in each heartbeat interval. If the pulse is late and the
-process runs, it tells the other servers, which then do not time the server out
+record, the *pulse* (``rpc/pulse.py``), once in each heartbeat interval. If the pulse is late and
+the process runs, it tells the other servers, which then do not time the server out
 (``raft/stalls.py``).
 
 Nobody vouches for a server that is dead or stopped, or for longer than ``STALL_SECONDS_MAX``. If

@@ -167,7 +167,7 @@ def _details(record: DatabaseRecord, listing: DatabaseListing) -> list[Any]:
 
 
 def _places(caller: Caller) -> dict[int, list[Any]]:
-    """Map each server that has, or will get, the group's data to its ``_place`` columns."""
+    """Map each server that has, or will get, the group's data to (address, role, writer)."""
     view = caller.view
     known = {*view.servers, *view.silent()}
     if not caller.router.locator.has_groups:

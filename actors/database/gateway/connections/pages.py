@@ -252,7 +252,7 @@ def _verdict(path: str, why_not: str) -> tuple[int, str]:
 
 
 def _why_not(view: ClusterView, *, writes: bool) -> str:
-    """Why this gateway cannot accept queries (with ``writes``: writes); "" if it can."""
+    """Why this gateway cannot accept queries, or writes if ``writes`` is set; "" if it can."""
     if view.leaving:
         return error_texts.LEAVING
     if writes and not view.serving_leader:

@@ -86,8 +86,8 @@ __all__ = ["NEO4J_VERSION", "Session"]
 NEO4J_VERSION = "5.26.0"
 AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
 
-# The number of pipelined requests that a session answers in a row before it yields to other
-# clients.
+# The number of pipelined requests that a session answers without waiting for a server, before it
+# yields to other clients.
 ANSWERS_AT_ONCE_MAX = 64
 # Neo4j's error code for using a second database in one transaction.
 _ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"

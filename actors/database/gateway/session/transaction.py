@@ -1,7 +1,8 @@
 """A client's transaction as its gateway sees it, whatever the protocol. It does no I/O.
 
-Every graph query runs in a ``GatewayTransaction``. The server begins the transaction only with its
-first statement. An autocommit transaction has only that statement, and the same request commits it.
+Every graph query runs in a ``GatewayTransaction``. The server usually begins the transaction with
+its first statement. An autocommit transaction has only that statement, and the same request commits
+it.
 
 A transaction begins in a reader process if one accepts it, and moves to a server with the first
 statement that the reader declines (``readers/DESIGN.md``).

@@ -1,4 +1,4 @@
-"""Change data capture on the leader: records before-images, and applies a standby's input.
+"""Change data capture on the leader: records before-images, and replays changes on a standby.
 
 While changes are captured, each transaction runs by itself, and not together with others like it.
 So each one has a write set, a user and a time of its own. The before-images of the entities that it

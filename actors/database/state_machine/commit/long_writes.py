@@ -362,7 +362,7 @@ class LongWrites:
 
     @staticmethod
     def _waits(attempt: WriteAttempt, older: list[LongWrite]) -> Iterator[bool]:
-        """Yield for each older write whether ``attempt`` changes data that this write reads."""
+        """For each older write that has started, yield whether ``attempt`` changes its input."""
         for write in older:
             if write.attempt is not None:
                 if write.attempt not in attempt.disturbs:

@@ -5,8 +5,8 @@ a ``Write``. The pipeline keeps these invariants:
 
 1. The head changes only in ``finish``, which the caller follows with the entry's proposal. So the
    head equals the committed view plus the proposed entries, and nothing is ever undone here.
-2. Every check that could refuse a write runs before it is *entered* into the log entry. Followers
-   refuse nothing.
+2. Every check that could refuse a write runs before it is *entered*: added to the log entry.
+   Followers refuse nothing.
 3. The keys of an entered write are in the conflict log before anybody else can lock them, and every
    long write has either recorded that write or is restarted.
 
