@@ -405,7 +405,11 @@ def _how_many(plan: LaunchPlan) -> str:
 
 
 def _inspect_directories(plan: LaunchPlan) -> None:
-    """Refuse to start a server that was removed from its cluster, unless its host is Ray's head."""
+    """Check this host's data directory before anything is started.
+
+    Raises ``DirectoryRefused`` if it is not this server's, or if the server was removed from its
+    cluster. The host of Ray's head may start even after its server's removal.
+    """
     if plan.mode != "one":  # a local cluster's directories were already read to make the plan
         return
     from rayft.actors.database.storage.data_directory import removed_text

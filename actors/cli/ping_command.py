@@ -67,7 +67,7 @@ def _text(error: Exception) -> str:
 def _ping_group(address: str, database: str | None) -> int:
     """Print the latencies of each server in the group of ``database``.
 
-    Returns the failure count.
+    Returns the number of servers that failed.
     """
     servers = _members(address, database)
     scheme, separator, _ = address.rpartition("://")

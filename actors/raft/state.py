@@ -2,7 +2,7 @@
 
 ``election.py``, ``follower.py`` and ``leader.py`` are functions over this state, with one file per
 concern; ``core.py`` is the entry point. Nothing here sends, writes or waits: output accumulates in
-lists until the next Ready takes them.
+lists until the next Ready takes it.
 """
 
 from __future__ import annotations

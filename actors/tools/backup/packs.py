@@ -133,9 +133,7 @@ class Packs:
         return self._copies.get(name, ())
 
     def find_cold(self) -> None:
-        """Find the packs that the bucket has moved to cold storage, and add them to
-        ``troubles``.
-        """
+        """Add the packs that the bucket has moved to cold storage to ``troubles``."""
         with ThreadPool(READS_AT_ONCE) as pool:
             list(pool.map(partial(self._read_file, size=1), self.places.keys() - self._cold))
         self.troubles |= dict.fromkeys(self._cold & self.places.keys(), COLD)

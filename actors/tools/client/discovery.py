@@ -93,7 +93,7 @@ class RayPlace:
 
 @dataclass(frozen=True)
 class HostPlace:
-    """A database that this user runs on this host, named after its directory of Unix sockets."""
+    """A database that this user runs on this host. ``database`` names its sockets' directory."""
 
     database: str
     token: Mapping[str, str] = field(default_factory=lambda: _NO_TOKEN, repr=False)

@@ -184,8 +184,9 @@ class _BatchWork:
 class Importer:
     """Imports sources into a cluster, and resumes an earlier run of the same import.
 
-    ``name`` is a digest that identifies the files and flags, and ``files`` describes them in
-    messages. ``progress`` is called with the row count of each batch that is read.
+    ``name`` identifies the import: a digest of its input, or a random id if it cannot be resumed.
+    ``files`` describes the input in messages. ``progress`` is called with the row count of each
+    batch that is read.
     """
 
     def __init__(

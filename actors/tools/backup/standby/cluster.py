@@ -106,7 +106,7 @@ class StandbyCluster:
         self._report_due = 0.0
         self._round_ended = ""  # when the last pass over all databases ended
         self._confirmed = ""
-        # Databases that were promoted one by one (take-over). --replace does not apply to them.
+        # Databases that were promoted individually (take-over). --replace does not apply to them.
         self._taken_over: set[str] = set()
         # By database name: the last error, and the time of the next attempt.
         self._failed: dict[str, tuple[str, float]] = {}

@@ -76,8 +76,9 @@ def extract_nodes(
 def _owner(draft: MappingDraft, column: str, ids: list[str], certain: set[str]) -> str:
     """Return the id column on which ``column`` functionally depends, or "" if there is none.
 
-    If there are several, an id with fewer distinct values is preferred: a customer's city depends
-    on the order id, too, but belongs to the customer.
+    If there are several, an id that the column is named after comes first, then one in ``certain``,
+    then the one with the fewest distinct values: a customer's city depends on the order id, too,
+    but belongs to the customer.
     """
     profile, ranked = draft.profile, []
     for name in ids:

@@ -2,7 +2,7 @@
 
 Headers and flags decide first. The rest is inferred from column names and values.
 
-It first finds the keys of all tables, then the columns that refer to those keys, and then decides
+The steps are: find the keys of all tables, find the columns that refer to those keys, and decide
 which tables hold relationships. The user's choices are never overruled. If the evidence is
 ambiguous, the proposal contains a question instead of a guess, and the user answers it with a flag.
 """

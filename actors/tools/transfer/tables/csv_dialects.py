@@ -163,7 +163,10 @@ def _backslashes(file: TextFile, delimiter: str) -> tuple[set[str], bool]:
 
 
 def _faults(dialect: CsvDialect, file: TextFile, delimiter: str, width: int) -> int:
-    """Count the records that are malformed when the file is parsed with ``dialect``."""
+    """Count the records that look wrong when the file is parsed with ``dialect``.
+
+    Such a record is malformed, has the wrong width, or was merged with others by a stray quote.
+    """
     count = 0
     if not dialect.has_quotes:
         with dialect.open(file, delimiter) as lines:
