@@ -76,7 +76,10 @@ _R = RequestTag
 
 @dataclass(frozen=True, slots=True)
 class StateTransition:
-    """The next state after SUCCESS, FAILURE, or SUCCESS with ``has_more`` (None if impossible)."""
+    """The state that follows each possible response to a request.
+
+    ``more`` is for a SUCCESS with ``has_more``. It is None for requests that never get one.
+    """
 
     success: States
     failure: States

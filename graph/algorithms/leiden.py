@@ -46,7 +46,9 @@ def working_bytes(graph: Graph) -> int:
 
 
 def leiden(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Find communities by the Leiden method. The option ``intermediate`` adds the finer levels.
+    """Find connected communities of high modularity by the Leiden method.
+
+    With the option ``intermediate``, the result also has the finer levels of their hierarchy.
 
     Raises:
         CypherArgumentError: a weight is negative.

@@ -213,7 +213,9 @@ def width(values: Values) -> int:
 
 
 def as_matrix(name: str, values: Values, budget: Budget, *, gaps: bool = False) -> Array:
-    """Convert values to a float matrix with one row per node. ``gaps`` allows NaN for missing.
+    """Convert values to a float matrix with one row per node.
+
+    With ``gaps``, a missing single number becomes NaN instead of raising an error.
 
     Raises:
         CypherTypeError: the lists differ in length.

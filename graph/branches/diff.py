@@ -199,6 +199,9 @@ def entities(root: Root, ids: IntArray, of_nodes: bool) -> list[Entity | None]:
 
 
 def rules_of(root: Root) -> dict[str, Rule]:
-    """Return a root's constraints and indexes, keyed by name. A constraint hides its own index."""
+    """Return a root's constraints and indexes, keyed by name.
+
+    An index that belongs to a constraint is left out.
+    """
     indexes: dict[str, Rule] = {index.name: index for index in root.indexes()}
     return indexes | {rule.name: rule for rule in root.constraints()}

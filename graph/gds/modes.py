@@ -83,7 +83,10 @@ class _AlgorithmMode:
         yield procedure(f"{self._name}.estimate", text, self._estimate, inputs, ESTIMATE, ({},))
 
     def _read(self, given: Any, required: tuple[str, ...]) -> tuple[Configuration, dict[str, Any]]:
-        """Parse a configuration; return all values by GDS name, and the job's options by key."""
+        """Parse a configuration map.
+
+        Returns all values under their GDS names, and the job's options under their internal names.
+        """
         found = read_configuration(self._name, self._options, given, required, self._not_honoured)
         return found, {each.key: found[each.name] for each in self._options if each.key}
 

@@ -527,7 +527,10 @@ class WriteSet:
 
 
 def names_in(steps: list[Step]) -> tuple[list[str], list[str], list[str]]:
-    """List the labels, types and keys that ``steps`` write, in order and with duplicates."""
+    """List the labels, types and keys that ``steps`` need in the catalog of names.
+
+    The lists are in the order of the steps, and may have duplicates.
+    """
     labels: list[str] = []
     types: list[str] = []
     keys: list[str] = []

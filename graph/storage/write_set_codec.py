@@ -351,7 +351,7 @@ def _write_ids(out: bytearray, ids: IntArray) -> None:
 class _MatrixWriter:
     """Encodes the float32 matrix columns of one write set.
 
-    The matrix data is inserted at the end, by ``joined``, so that it is copied only once.
+    The matrix data is left out until ``joined`` assembles the output, so it is copied only once.
     """
 
     def __init__(self) -> None:

@@ -403,7 +403,7 @@ def leading_to(network: Network, ends: IntArray, work_max: int) -> IntArray | No
 
     Returns None if the backward search would cost more than ``work_max``.
     """
-    # A filter or weight might raise an error on an edge that no walk follows.
+    # Ignore the filter and weights: they might raise an error on an edge that no walk follows.
     back = network.without_rules().reversed()
     search, work_max = BreadthFirst(back, ends), back.work + work_max
     while len(search.frontier):

@@ -144,7 +144,7 @@ class _Flow:
             self._waves = [wave.reversed() for wave in reversed(self._waves)]
 
     def counts(self) -> tuple[IntArray, BoolArray]:
-        """Return the path counts of the output states that paths reach, and a mask of those."""
+        """Return the path count of each reached output state, and a mask of the reached states."""
         ones = np.ones(len(self._paths.subgraph.targets), dtype=np.int64)
         fold = self._oriented(Fold("*", np.ones_like(self._paths.sources), ones))
         counts, has_path = self._in_waves(fold, "sum") or _as_arrays(self._results(fold, "sum"))

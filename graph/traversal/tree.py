@@ -23,7 +23,10 @@ _PLACE_BYTES, _PATH_STEP_BYTES = 32, 48
 
 
 class PathArrays(NamedTuple):
-    """Many paths, concatenated into one array of node ids and one of relationship ids."""
+    """Many paths, concatenated into one array of node ids and one of relationship ids.
+
+    A path with n nodes has n - 1 relationships.
+    """
 
     ends: IntArray  # the offset in ``nodes`` at which each path ends
     nodes: IntArray

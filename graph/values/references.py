@@ -276,7 +276,7 @@ class EntitySource(Protocol):
 
 
 def materialise(value: Any, root: EntitySource) -> Any:
-    """Convert one engine value for the client, replacing references by whole entities."""
+    """Convert one engine value for the client: resolve entity references, and copy containers."""
     return materialise_column(Vector.objects([value]), root)[0]
 
 

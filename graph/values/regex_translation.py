@@ -24,7 +24,7 @@ __all__ = ["Translation", "translate"]
 # takes about 5 MB when compiled.
 SIZE_MAX = 20_000
 # ``_BARRIER`` is inserted after every ``RUN_ATOMS_MAX`` atoms. It matches everywhere, and breaks up
-# long runs of literals, which the ``regex`` package compiles in cubic time.
+# long runs of literals, for which the ``regex`` package builds search tables in cubic time.
 RUN_ATOMS_MAX = 64
 _BARRIER = r"(?:\b|\B)"
 
@@ -69,7 +69,10 @@ class Translation:
     repeats: int
 
     def text_chars_within(self, steps_max: int) -> float:
-        """The greatest text length for which matching takes at most ``steps_max`` steps, or -1."""
+        """The greatest text length for which matching surely takes at most ``steps_max`` steps.
+
+        Returns -1 if there is no such length.
+        """
         if self.steps > steps_max:
             return -1
         return (steps_max / self.steps) ** (1 / self.repeats) - 1 if self.repeats else inf

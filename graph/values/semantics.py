@@ -394,7 +394,10 @@ OWN_GROUP_KEYS = frozenset((str, int, type(None)))
 
 
 def group_key(value: Any, work: Work | None = None) -> Any:
-    """Return a hashable key for DISTINCT and grouping. Only equivalent values share a key."""
+    """Return a hashable key for DISTINCT and grouping.
+
+    Two values have equal keys if and only if they are equivalent.
+    """
     cls = type(value)
     if cls in OWN_GROUP_KEYS:
         return value

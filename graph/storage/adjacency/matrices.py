@@ -209,7 +209,10 @@ def matrix_of(
 
 
 def _ends(table: RelationshipTable, types: Selection, total: int) -> tuple[IntArray, IntArray]:
-    """Scan for the sources and targets of the relationships of ``types``, up to their ``total``."""
+    """Return the sources and targets of the relationships of ``types``.
+
+    ``total`` is the number of these relationships. The scan stops once it has found them all.
+    """
     sources, targets = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
     for number in table.order():
         chunk = table.chunks[number]

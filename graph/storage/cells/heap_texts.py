@@ -44,9 +44,9 @@ _UNKNOWN, _FALSE, _TRUE = range(3)
 
 @dataclass(frozen=True, slots=True)
 class HeapTexts(Dictionary):
-    """A heap as a string dictionary. ``case``, if given, converts each string that is read.
+    """Presents a heap as the dictionary of a dictionary-encoded string column.
 
-    It is ``str.lower`` or ``str.upper``.
+    ``case``, if given, is ``str.lower`` or ``str.upper``, and is applied to each string on reading.
     """
 
     heap: Heap

@@ -42,7 +42,10 @@ def sizes_of(heap: Heap, numbers: IntArray) -> IntArray:
 
 
 def portions(sizes: IntArray) -> list[slice]:
-    """Split values with these ``sizes`` into slices of about ``PORTION_BYTES``, at least one."""
+    """Split consecutive values of the given ``sizes`` into slices of about ``PORTION_BYTES``.
+
+    The result always has at least one slice.
+    """
     cuts = np.flatnonzero(np.diff((sizes.cumsum() - sizes) // PORTION_BYTES)) + 1
     return [slice(*span) for span in pairwise([0, *cuts.tolist(), len(sizes)])]
 

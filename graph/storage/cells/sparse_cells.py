@@ -95,7 +95,7 @@ class SparseCells(TaggedCells):
         return 0 if page is None else page[name % PAGE_NAMES]
 
     def all_totals(self) -> tuple[IntArray, IntArray]:
-        """Return the sorted ids of the keys or labels in use, and the cell count of each."""
+        """Return the sorted ids of the keys or labels with sparse cells, and their cell counts."""
         totals = np.zeros((max(self.totals, default=-1) + 1, PAGE_NAMES), dtype=np.int64)
         for number, page in self.totals.items():
             totals[number] = page

@@ -190,7 +190,7 @@ class TaggedCells:
         return out
 
     def _count_change(self, old: int, tag: int) -> None:
-        """Update the counters after a cell's type has changed from ``old`` to ``tag``."""
+        """Update the counters after a write to a cell, whose tag was ``old`` and is now ``tag``."""
         if tag != old:
             counts = self.counts
             counts[tag] += tag != NULL

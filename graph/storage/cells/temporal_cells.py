@@ -144,7 +144,8 @@ def _encoded(vector: TemporalVector) -> Bytes | None:
 def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, int] | None:
     """Decode ``count`` values written by ``encoded_cells``; also return the end position.
 
-    Returns None if the values are few, or are not all of one temporal type and zone.
+    Returns None if the values must be decoded one by one: for example, if they are few, are
+    durations, or are not all of one temporal type and zone.
     """
     if count < _VALUES_MIN:
         return None

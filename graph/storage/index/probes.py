@@ -147,7 +147,7 @@ def _equal_integers(
 
 
 def probes_of(keys: Sequence[bytes | None]) -> Iterator[Probes]:
-    """Sort lookup keys into one ``Probes`` for each class of similar length. None is skipped."""
+    """Group lookup keys by width class, and yield sorted ``Probes`` for each. Skips None keys."""
     filled = list(filter(None, keys))
     rows = None if len(filled) == len(keys) else np.flatnonzero(list(map(bool, keys)))
     for _, places, array in by_width_class(filled, ID_BYTES) if filled else ():

@@ -173,7 +173,10 @@ class RangeShape:
 
 
 def _side(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
-    """Return the index key range for ``x > value``, or for ``x < value`` if ``upper`` is set."""
+    """Return the index key range for ``x > value``, or for ``x < value`` if ``upper`` is set.
+
+    ``inclusive`` makes that ``>=`` or ``<=``. A list or map gets the whole range of its type.
+    """
     rank = rank_of(value)
     least, most = type_range(rank)
     if rank in (semantics.LIST, semantics.MAP):

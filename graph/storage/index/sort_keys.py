@@ -145,7 +145,7 @@ def string_prefix(text: str) -> bytes:
 
 
 def type_range(rank: int) -> tuple[bytes, bytes]:
-    """Return the half-open range of the sort keys of one type. NaN is outside that of numbers."""
+    """Return the half-open range of the sort keys of one type. The number range excludes NaN."""
     return _TAGS[rank], _TAGS[rank + 1]
 
 

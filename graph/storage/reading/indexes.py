@@ -323,7 +323,7 @@ class IndexReads(Reads):
         return joined_ids(found)
 
     def values_of(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> list[Vector]:
-        """Read the top-level properties that ``rule`` covers, for ``ids`` with any labels."""
+        """Read the top-level properties that ``rule`` covers, ignoring the labels of ``ids``."""
         read = self.node_property if rule.entity == NODE else self.relationship_property
         if isinstance(rule, IndexInfo) and rule.whole:
             held = self._columns_of(rule).texts(ids, self.key_names.names)

@@ -208,7 +208,10 @@ class _SparseForm(NamedTuple):
 
 
 def adopt_cells(root: RootState, source: BlockSource) -> None:
-    """Switch the cells that are unchanged since they were stored to their blocks in ``source``."""
+    """Make ``root`` read its cells from their blocks in ``source`` instead of from memory.
+
+    Cells that have changed since they were stored stay in memory.
+    """
     for dense in arrays_of(root):
         adopt_chunks(dense, source)
     for owner in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
