@@ -11,11 +11,13 @@ from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
 from operator import attrgetter
+from typing import Any
 from zlib import crc32
 
 import numpy as np
 
 from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.stored_values import ValuePage
 from rayft.graph.values.feature_arrays import Array
 from rayft.graph.values.vector import IntArray
 
@@ -24,7 +26,6 @@ __all__ = ["heap_matrix", "row_checksums"]
 _FIRST, _TYPECODE = attrgetter("first"), attrgetter("typecode")
 # The objects of one batch stay in the processor's cache while they are checked and copied.
 _JOINED_ROWS = 512
-_ONLY_ROW = np.zeros(1, np.int64)
 
 
 def row_checksums(matrix: Array) -> IntArray:
@@ -40,12 +41,12 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
     """
     if not heap.packs or not len(numbers) or numbers.min() < 1:
         return None
+    if checksums is not None:
+        return _scattered_rows(heap, numbers, checksums)
     order = None if (numbers[1:] >= numbers[:-1]).all() else numbers.argsort(kind="stable")
     ascending = np.ascontiguousarray(numbers) if order is None else numbers[order]
-    if checksums is not None and order is not None:
-        checksums = checksums[order]
     matrix, form, start = None, "", 0
-    for piece in _pieces(heap, ascending, checksums):
+    for piece in _pieces(heap, ascending):
         if piece is None:
             return None
         typecode, rows, places = piece
@@ -62,9 +63,37 @@ def heap_matrix(heap: Heap, numbers: IntArray, checksums: IntArray | None = None
     return None if matrix is None else matrix.view(form)
 
 
-def _pieces(
-    heap: Heap, numbers: IntArray, checksums: IntArray | None
-) -> Iterator[tuple[str, Array, IntArray] | None]:
+def _scattered_rows(heap: Heap, numbers: IntArray, checksums: IntArray) -> Array | None:
+    """Read lists one by one into a read-only matrix; None if they differ in type or length."""
+    pages, first_object, objects = heap.parts()
+    rows = []
+    for number, checksum in zip(numbers.tolist(), checksums.tolist(), strict=True):
+        if number >= first_object:
+            rows.append(objects[number - first_object])
+        else:
+            page = pages[bisect_right(pages, number, key=_FIRST) - 1]
+            rows.append(_checked_value(page, number, checksum))
+    return _stacked(rows)
+
+
+def _checked_value(page: ValuePage, number: int, checksum: int) -> Any:
+    """Read one value. Its page is not verified if the value's bytes match ``checksum``."""
+    if data := page.peek(number):
+        for typecode in "fd":
+            if crc32(data, ord(typecode)) == checksum:
+                return array(typecode, data)
+    return page.value(number)
+
+
+def _stacked(values: list[Any]) -> Array | None:
+    """Copy values into a matrix; None unless they are packed lists of one type and length."""
+    are_packed = set(map(type, values)) == {array}
+    if are_packed and len(set(map(len, values))) == len(set(map(_TYPECODE, values))) == 1:
+        return np.frombuffer(b"".join(values), values[0].typecode).reshape(len(values), -1)
+    return None
+
+
+def _pieces(heap: Heap, numbers: IntArray) -> Iterator[tuple[str, Array, IntArray] | None]:
     """Yield batches of (type code, byte matrix, wanted rows) for the ascending heap ``numbers``.
 
     Yields None for a batch whose values are not packed lists of one type and length.
@@ -73,21 +102,13 @@ def _pieces(
     start, stored_count = 0, int(numbers.searchsorted(first_object))
     while start < stored_count:
         page = pages[bisect_right(pages, numbers.item(start), key=_FIRST) - 1]
-        if checksums is not None and (data := page.peek(numbers.item(start))):
-            typecode = "f" if crc32(data, ord("f")) == checksums.item(start) else "d"
-            if typecode == "f" or crc32(data, ord("d")) == checksums.item(start):
-                yield typecode, np.frombuffer(data, np.uint8)[np.newaxis], _ONLY_ROW
-                start += 1
-                continue
         stop = bisect_left(numbers.data, page.first + page.count, start)
         found = page.float_rows()
         yield None if found is None else (*found, numbers[start:stop] - page.first)
         start = stop
     for start in range(stored_count, len(numbers), _JOINED_ROWS):
         newest = objects[numbers[start : start + _JOINED_ROWS] - first_object].tolist()
-        are_packed = set(map(type, newest)) == {array}
-        if are_packed and len(set(map(len, newest))) == len(set(map(_TYPECODE, newest))) == 1:
-            rows = np.frombuffer(b"".join(newest), np.uint8).reshape(len(newest), -1)
-            yield newest[0].typecode, rows, np.arange(len(rows))
-        else:
+        if (rows := _stacked(newest)) is None:
             yield None
+        else:
+            yield rows.dtype.char, rows.view(np.uint8), np.arange(len(rows))

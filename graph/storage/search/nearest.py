@@ -46,9 +46,11 @@ Keep = Callable[[IntArray], BoolArray]
 # takes ``_ROUND_GROWTH`` times as many.
 _FIRST_ROUND_ROWS: Final = 128
 _ROUND_GROWTH: Final = 32
-# The first batch of exact scoring has ``_SPARE_ROWS`` more vectors than the wanted hits. Later
-# batches double in size, up to ``_SCORED_ROWS_MAX``.
-_SPARE_ROWS: Final = 8
+# The first batch of exact scoring has spare vectors beyond the wanted hits, because a second batch
+# costs as much as about 50 vectors. Bounds from codes are looser than those of plain segments, and
+# need more spare vectors. Later batches double in size, up to ``_SCORED_ROWS_MAX``.
+_CODED_SPARE_ROWS: Final = 32
+_PLAIN_SPARE_ROWS: Final = 2
 _SCORED_ROWS_MAX: Final = 4_096
 # A search reads further inverted lists if its last round found more than this many candidates per
 # wanted hit. A candidate is a vector whose distance bound is low enough for a hit.
@@ -113,6 +115,7 @@ class _TopHitsSearch:
         assert isinstance(index, VectorIndex), "only a vector index has vectors"
         self._root, self._index, self._vector, self._count = root, index, vector, count
         self._keep, self._budget = keep, budget
+        self._spare_rows = 0
         self._ids: IntArray = np.empty(0, np.int64)
         self._distances = np.empty(0, np.float64)
 
@@ -150,6 +153,7 @@ class _TopHitsSearch:
         if size > _SHORT_SEARCH_ROWS_MAX and self._budget is not None:
             self._budget.before_long_step()
         queried = QueriedParts(parts, self._vector, is_cosine=self._index.cosine)
+        self._spare_rows = _CODED_SPARE_ROWS if queried.bodies else _PLAIN_SPARE_ROWS
         if among is None:
             margin = self._index.margin(size)
             probes, scanned = plan_probes(queried, self._index.effort)
@@ -207,8 +211,8 @@ class _TopHitsSearch:
         """Score candidates exactly, lowest distance bound first, until none can become a hit."""
         order = np.argsort(bounds)
         bounds = bounds[order]
-        start, size = 0, self._count + _SPARE_ROWS
-        while start < (stop := min(start + size, int((bounds <= self._reach).sum()))):
+        start, size = 0, self._count + self._spare_rows
+        while start < (stop := min(start + size, np.count_nonzero(bounds <= self._reach))):
             rows = order[start:stop]
             rows = rows[ids[rows].argsort()]
             self._score(ids[rows], checksums[rows])
