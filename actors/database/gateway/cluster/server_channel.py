@@ -162,8 +162,8 @@ class ServerChannel:
         """Send a message of requests to the server. Raises an error if it cannot be sent."""
         if self._sender.waiting_bytes > UNREAD_BYTES_MAX:
             raise ConnectionError(
-                f"server {self._server.server_id} is overloaded or hangs: too many requests are "
-                "waiting to be sent to it"
+                f"server {self._server.server_id} is overloaded or hangs: it has not acknowledged "
+                "earlier requests"
             )
         self._sender.send(message)
 
