@@ -20,6 +20,7 @@ from typing import Any
 import numpy as np
 import pyarrow as pa
 from local_cluster import LocalCluster, kill_server, raft_infos, wait_until_healthy
+from readers import processor_seconds
 
 import rayft
 
@@ -63,15 +64,18 @@ def connected(cluster: LocalCluster, database: str | None = "chunks") -> rayft.D
 
 def search(cluster: LocalCluster, event: str, queries: Any, right: Any) -> float:
     """Print a row of the table, and return the recall."""
-    times, hits = [], []
+    times, costs, hits = [], [], []
     with connected(cluster) as db:
         for query, expected in zip(queries, right, strict=True):
+            used = processor_seconds(cluster)
             began = time.monotonic()
             found = [row[0] for row in db.query(SEARCH, {"vector": query.tolist()})]
             times.append(1_000 * (time.monotonic() - began))
+            costs.append(1_000 * (processor_seconds(cluster) - used).total())
             hits.append(np.isin(expected, found))
     recall = float(np.mean(hits))
-    print(f"| {event} | {times[0]:,.0f} | {np.median(times):,.1f} | {recall:.3f} |", flush=True)
+    cells = [f"{ms:,.0f}" for ms in (times[0], np.median(times), np.median(costs))]
+    print(f"| {event} | {' | '.join(cells)} | {recall:.3f} |", flush=True)
     return recall
 
 
@@ -94,7 +98,8 @@ def main() -> int:
             first_term = term(cluster)
             with connected(cluster) as db:
                 right = load(db, given.size, queries)
-            print("\n| after | first search, ms | median, ms | recall |\n|---|---:|---:|---:|")
+            print("\n| after | first search, ms | median, ms | processor time, ms | recall |")
+            print("|---|---:|---:|---:|---:|")
             recalls = [search(cluster, "the index", queries, right)]
             elections = term(cluster) - first_term
         with LocalCluster(keep=True, flags=flags, root=Path(folder)) as cluster:
