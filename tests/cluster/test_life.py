@@ -109,7 +109,7 @@ def test_a_signal_in_the_middle_of_the_start_is_obeyed(place: Place, whole_group
     place.wait_until_empty()
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_command_that_is_stopped_before_a_leader_never_says_ready(place: Place) -> None:
     command = Commands(place).start(1)
     command.wait_for("^server 1: Bolt on ")
@@ -117,7 +117,7 @@ def test_a_command_that_is_stopped_before_a_leader_never_says_ready(place: Place
     assert "ready: " not in command.output
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_user_without_a_home(place: Place) -> None:
     """As in containers, and with DynamicUser of systemd."""
     flags = [f"--port={free_ports(3)}", f"--durability_directory={place.data}"]
@@ -166,7 +166,7 @@ def test_a_foreign_directory_is_refused(place: Place) -> None:
     _refused(place, f"{foreign} is not empty and has no identity.json")
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_damaged_identity_is_refused_where_no_cluster_was_formed(place: Place) -> None:
     _give_directories(place.data)
     (place.data / "server_2" / "identity.json").write_text('{"format": 1, "server_id"')

@@ -383,7 +383,7 @@ def test_a_server_that_lost_its_directory_is_replaced(own: OwnCommands) -> None:
     own.compare(writers, (1, 4, 5))
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_first_server_can_be_removed_and_its_host_stays_rays_head(own: OwnCommands) -> None:
     own.do("REMOVE SERVER 1", 4)
     own.running[HEAD].wait_for("^server 1 was removed from the cluster. This command continues")

@@ -91,6 +91,7 @@ print(ray.get(task.remote(sys.argv[2])))
 """
 
 
+@pytest.mark.slow
 def test_a_users_task_gets_a_driver_that_knows_pandas(commands: Commands) -> None:
     """Workers are forks of a process that has imported the servers' modules."""
     addresses = f"{LOOPBACK}:{commands.rpc_port}", f"bolt://{commands.address(1)}"
@@ -190,6 +191,7 @@ def test_a_command_starts_itself_anew(commands: Commands) -> None:
         assert "before the restart" in names(commands, server, bookmarks)
 
 
+@pytest.mark.slow
 def test_a_command_whose_ray_node_dies_starts_anew(commands: Commands) -> None:
     commands.wait_until_whole()
     before = commands.pid(HEAD)

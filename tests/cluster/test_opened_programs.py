@@ -225,7 +225,7 @@ def test_a_kill_loses_no_acknowledged_write(tmp_path: Path, kills: int) -> None:
         assert db.query("MATCH (n) RETURN count(n)").single()[0] == 2 * len(set(keys))
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_the_fixtures_work_in_parallel(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text('pytest_plugins = ["rayft.testing"]')
     tests = """

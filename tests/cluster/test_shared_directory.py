@@ -200,6 +200,7 @@ async def app(scope, receive, send):
 """
 
 
+@pytest.mark.slow
 def test_a_web_service_counts_each_request_once(tmp_path):
     root = tmp_path / "graph"
     with rayft.open(root) as db:

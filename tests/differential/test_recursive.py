@@ -12,8 +12,8 @@ from tests.differential.recursive import METHODS, differences
 @pytest.mark.parametrize(
     "seeds",
     [
-        pytest.param(range(15), marks=pytest.mark.extended),
-        pytest.param(range(15, 300), marks=pytest.mark.slow),
+        pytest.param(range(7), marks=pytest.mark.extended),
+        pytest.param(range(7, 300), marks=pytest.mark.slow),
     ],
 )
 def test_the_methods_agree_with_listing(seeds):

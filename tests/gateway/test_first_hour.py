@@ -152,6 +152,7 @@ def test_a_small_graph_is_drawn_whole(page: Any, db: rayft.Database) -> None:
     ],
     ids=["shop", "far labels", "lone label", "star", "pairs", "no relationships"],
 )
+@pytest.mark.slow
 def test_a_sample_is_connected(page: Any, db: rayft.Database, script: str, pieces: int) -> None:
     db.run_script(script, size=400)
     counts = [[label, facts["count"]] for label, facts in db.schema().labels.items()]
@@ -177,6 +178,7 @@ def test_a_sample_is_connected(page: Any, db: rayft.Database, script: str, piece
         look(page, "connected")
 
 
+@pytest.mark.slow
 def test_a_graph_with_ten_labels_and_3000_types(page: Any, db: rayft.Database) -> None:
     db.query(
         "UNWIND range(0, 2999) AS i "

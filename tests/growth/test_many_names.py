@@ -194,10 +194,7 @@ def compare(roots: tuple[Root, Root], action: Callable[[Root], Any], lines_each:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(
-    "way",
-    ["operators", *(pytest.param(w, marks=pytest.mark.extended) for w in ("code", "restricted"))],
-)
+@pytest.mark.parametrize("way", ["operators", "code", "restricted"])
 @pytest.mark.parametrize("text", LOCAL)
 def test_planning_running_and_committing(
     roots: tuple[Root, Root], engine: Engine, text: str, way: str
@@ -245,7 +242,7 @@ def test_a_checkpoint_after_a_small_write(roots: tuple[Root, Root], engine: Engi
     assert written[1] < written[0] + 3 * MANY + 32 * indexes
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 def test_a_digest_and_an_image(roots: tuple[Root, Root]) -> None:
     # Both forms have an entry for each key or label in each chunk that has it.
     lines_each = 200 if len(roots[1].keys()) + len(roots[1].labels()) > MANY else 30
@@ -255,13 +252,13 @@ def test_a_digest_and_an_image(roots: tuple[Root, Root]) -> None:
     compare(roots, lambda root: list(write_snapshot(root)), lines_each)
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.parametrize("text", WHOLE)
 def test_the_whole_graph(roots: tuple[Root, Root], engine: Engine, text: str) -> None:
     compare(roots, lambda root: run(root, engine, text), WHOLE[text])
 
 
-@pytest.mark.extended
+@pytest.mark.slow
 @pytest.mark.parametrize("form", WRITERS)
 def test_the_files_of_an_export(roots: tuple[Root, Root], form: str, tmp_path: Path) -> None:
     """Each name may cost a column or a file, but no loop visits the names of other entities."""

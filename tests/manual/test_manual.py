@@ -65,6 +65,7 @@ def named_files(name: str, text: str) -> set[str]:
     Pages and source code set such a name in backquotes. Tests write programs of their own under
     many names, so only those in double backquotes count there. A page's name counts anywhere.
     """
+    text = "\n".join(line for line in text.splitlines() if ".py" in line or ".md" in line)
     quote = "``" if name.endswith(".py") else "`"
     in_quotes = re.findall(rf"{quote}([\w./-]+\.py)(?:::?\w+)?{quote}", text)
     in_folders = re.findall(rf"(?<![\w./-])(?:{'|'.join(FOLDERS)})/[\w./-]+\.(?:py|md)\b", text)

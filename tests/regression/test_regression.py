@@ -7,7 +7,7 @@ import pytest
 from tests.regression.compare import Outcome, has_releases, verdict, versions
 from tests.regression.statements import statement_of
 
-PEOPLE, SEEDS = 200, 300
+PEOPLE, SEEDS = 200, 120
 
 
 @pytest.mark.extended

@@ -9,6 +9,7 @@ tried on a snippet that breaks it, because a rule that finds nothing may also be
 from __future__ import annotations
 
 import ast
+import gc
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
@@ -112,13 +113,19 @@ def _parsed(text: str) -> ast.Module:
     return ast.parse(text)
 
 
+def setup_module() -> None:
+    gc.disable()  # the collector would visit the growing syntax trees again and again
+
+
 def teardown_module() -> None:
     _parsed.cache_clear()  # or each later garbage collection of this process would visit the trees
+    gc.enable()
 
 
 Rule = Callable[[Source], Iterable[str]]
 
 
+@cache
 def files() -> list[Source]:
     paths = [path for package in PACKAGES for path in sorted((ROOT / package).rglob("*.py"))]
     return [Source(path.relative_to(ROOT).as_posix(), path.read_text("utf-8")) for path in paths]
@@ -134,7 +141,7 @@ def long_file(source: Source) -> Iterator[str]:
 
 
 def long_function(source: Source) -> Iterator[str]:
-    for node in ast.walk(source.tree):
+    for node in _running_nodes(source.tree):
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
             lines = (node.end_lineno or node.lineno) - node.lineno + 1
             if ast.get_docstring(node) is not None:

@@ -62,6 +62,8 @@ SORTING = {"return_index", "return_inverse", "return_counts"}
 
 def hashing_calls(source: str) -> Iterator[int]:
     """Lines that call a function of NumPy which holds the interpreter lock for large arrays."""
+    if not any(f".{name}(" in source for name in HASHING):
+        return
     for node in ast.walk(ast.parse(source)):
         if (
             isinstance(node, ast.Call)
