@@ -5,8 +5,7 @@ syntax or an unbounded search. Others depend on the graph, and are checked when 
 whether a label, type or property key exists, whether a hinted index exists, and whether the plan
 has a Cartesian product.
 
-Names are never removed from a graph, so a remark about an unknown name is dropped for good once
-that name exists. A statement whose names all exist needs no further checks.
+Databases share shapes, so the result of such a check must not be stored in the shape.
 """
 
 from __future__ import annotations

@@ -35,13 +35,11 @@ def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification
     Call this only if ``prepared.shape.remarks`` is not empty, or constraints require labels.
     """
     shape = prepared.shape
-    left: list[Remark] = []
     found: list[Notification] = []
     for remark in shape.remarks:
         is_known = _IS_KNOWN.get(remark.kind)
         if is_known is not None and is_known(root, remark.subject) is not None:
             continue
-        left.append(remark)
         # Skip the remark if the plan has no Cartesian product, or if the statement has several
         # plans because it commits in batches.
         if remark.kind == "product" and (shape.pieces or not shape.executable(root).multiplies):
@@ -50,8 +48,6 @@ def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification
             continue
         meant = nearest_name(root, remark.kind, remark.subject) if is_known else None
         found.append(_notification(remark, shape.text, prepared.text, meant))
-    if len(left) < len(shape.remarks):
-        shape.remarks = tuple(left)
     if root.schema.enforcing:
         impossible = impossible_patterns(shape, root)
         found += [_notification(remark, shape.text, prepared.text, None) for remark in impossible]

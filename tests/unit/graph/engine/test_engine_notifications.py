@@ -130,7 +130,9 @@ def test_a_name_is_unknown_until_it_is_used() -> None:
     assert [n.code for n in graph.result(text).notifications] == [KEY]
     graph.run("CREATE (:City {mayor: 1})")
     assert graph.result(text).notifications == ()
-    assert graph.engine.prepare(text).shape.remarks == (), "it is not asked about again"
+    other = Graph()
+    assert other.engine is graph.engine
+    assert [n.code for n in other.result(text).notifications] == [LABEL, KEY]
 
 
 def offered(graph: Graph, text: str) -> list[str]:
