@@ -166,7 +166,8 @@ class BatchedStatement:
             Root.empty(), self._parameters, now, random, self._budget.check, self._budget
         )
         self._until_zero: str | None = None
-        self._prepared = replace(prepared, mode=Mode.RUN, literals={})
+        virtual_ids = self._context.virtual_ids()
+        self._prepared = replace(prepared, mode=Mode.RUN, literals={}, virtual_ids=virtual_ids)
         self._pieces: tuple[PieceShape, ...] = prepared.shape.pieces  # type: ignore[assignment]
         self._chunk_rows = limits.chunk_rows
         self._restrictions = limits.restrictions
@@ -220,7 +221,7 @@ class BatchedStatement:
     def _rows_of(self, shape: Shape, root: Root) -> _RowBatcher:
         """Stream the rows of a read-only statement fragment, all from the snapshot ``root``."""
         executable = shape.fitting(root, RunValues(self._parameters, self._context.now))
-        context = replace(self._context, root=root, cache={})
+        context = replace(self._context.without_cache(), root=root)
         execution = Execution(context, self._budget, self._argument, self._chunk_rows)
         return _RowBatcher(executable.operator.stream(execution), executable.fields)
 

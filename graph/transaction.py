@@ -288,6 +288,8 @@ class Transaction:
         budget = Budget(limits) if profile is None else ProfiledBudget(limits, profile)
         context = Context(self.root, parameters, now, self.random, budget.check, budget)
         context.begun, context.prepare = self.began, self._engine.prepare
+        if prepared.virtual_ids is not None:
+            context.cache[Context.virtual_ids] = prepared.virtual_ids
         return Execution(context, budget, prepared.argument, limits.chunk_rows, profile=profile)
 
     # ----------------------------------------------------------------- generated functions

@@ -14,7 +14,7 @@ All are immutable once made and shared by threads; the caches are bounded.
 from __future__ import annotations
 
 import weakref
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -117,7 +117,7 @@ class Shape:
         text: str = "",
     ) -> None:
         self.analysed = analysed
-        # The parsed text, and remarks on it, which ``notifications_of`` prunes.
+        # The parsed text, and remarks on it, which ``notifications_of`` checks at each run.
         self.text = text
         self.remarks = analysed.remarks if text else ()
         self.statement = analysed.statement
@@ -261,6 +261,8 @@ class Prepared:
     argument: Chunk = field(default_factory=lambda: ONE_ROW)
     held: bool = False
     text: str = ""
+    # The counter of virtual ids that all pieces of one run share.
+    virtual_ids: Iterator[int] | None = None
 
     @property
     def in_transactions(self) -> bool:

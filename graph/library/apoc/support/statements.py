@@ -99,9 +99,8 @@ def rows_of(
     for name in prepared.shape.analysed.functions:
         execution.budget.require(Right.READ, name + FUNCTION_SUFFIX)
     inner = replace(
-        context,
+        context.without_cache(),
         parameters={**given, **prepared.literals},
-        cache={},
         nesting=context.nesting + 1,
     )
     executable = prepared.shape.fitting(context.root, RunValues(inner.parameters, context.now))

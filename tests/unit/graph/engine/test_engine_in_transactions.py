@@ -130,3 +130,16 @@ def test_time_that_is_up_ends_it_whatever_an_error_means() -> None:
     text = "UNWIND range(1, 1000) AS x CALL (x) { CREATE (:N) } IN TRANSACTIONS OF 1 ROW"
     with pytest.raises(LimitError, match="timeout"):
         graph.transaction(limits=limits).run(graph.engine.prepare(f"{text} ON ERROR CONTINUE"))
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "CALL () { CREATE () RETURN NEW AS b } IN TRANSACTIONS OF 1 ROW",
+        "CALL apoc.cypher.run('RETURN NEW AS b', {}) YIELD value WITH a, value.b AS b",
+    ],
+)
+def test_batches_and_nested_statements_give_virtual_nodes_different_ids(call: str) -> None:
+    text = f"UNWIND [1, 2] AS i WITH NEW AS a {call} RETURN id(a), id(b), id(NEW)"
+    first, second = Graph().run(text.replace("NEW", "apoc.create.vNode([], {})"))
+    assert len({*first, *second}) == 6
