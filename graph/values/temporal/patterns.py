@@ -357,9 +357,8 @@ def _resolve(fields: Fields) -> None:
                 )
     if "part of day" in fields and fields.keys() & {"hour", "hour of half"}:
         early = fields.pop("hour of half", 0) % 12
-        clock = {"minute": 0, "second": 0, "nano": 0} | fields
         hours = [fields["hour"]] if "hour" in fields else [early, early + 12]
-        fitting = [hour for hour in hours if _part_of_day(hour, clock) == fields["part of day"]]
+        fitting = [hour for hour in hours if _part_of_day(hour, fields) == fields["part of day"]]
         if not fitting:
             raise ValueError(
                 f"The hour conflicts with the part of the day '{fields['part of day']}'."
@@ -457,6 +456,8 @@ def _field_text(letter: str, count: int, fields: Fields, legacy: bool) -> str:
         return _name(_DAYS[week_of(_date(fields))[2] - 1], count)
     if letter == "a":
         return _HALVES[_field(fields, "hour") >= 12]
+    if letter == "B":
+        return _part_of_day(_field(fields, "hour"), fields)
     if letter == "G":
         return "AD" if _field(fields, "year") > 0 else "BC"
     value = _number(letter, fields)
@@ -485,8 +486,6 @@ def _strict_text(letter: str, count: int, fields: Fields) -> str | None:
     if letter == "G" and count > 3:
         before = _field(fields, "year") <= 0
         return (("Anno Domini", "Before Christ") if count == 4 else ("A", "B"))[before]
-    if letter == "B":
-        return _part_of_day(_field(fields, "hour"), fields)
     if letter not in "ecwYWFgN":
         return None
     value = _week_number(letter, fields) if letter != "N" else _nano_of_day(fields)
@@ -494,15 +493,15 @@ def _strict_text(letter: str, count: int, fields: Fields) -> str | None:
 
 
 def _part_of_day(hour: int, fields: Fields) -> str:
-    if hour % 12 == 0 and not (fields["minute"] or fields["second"] or fields["nano"]):
+    if hour % 12 == 0 and not any(map(fields.get, ("minute", "second", "nano"))):
         return "noon" if hour else "midnight"
     parts = ((12, "in the morning"), (18, "in the afternoon"), (21, "in the evening"))
     return next((name for end, name in parts if hour < end), "at night")
 
 
 def _nano_of_day(fields: Fields) -> int:
-    seconds = (_field(fields, "hour") * 60 + fields["minute"]) * 60 + fields["second"]
-    return int(seconds * 1_000_000_000 + fields["nano"])
+    seconds = (_field(fields, "hour") * 60 + fields.get("minute", 0)) * 60 + fields.get("second", 0)
+    return int(seconds * 1_000_000_000 + fields.get("nano", 0))
 
 
 def _week_number(letter: str, fields: Fields) -> int:
@@ -540,8 +539,7 @@ def _number(letter: str, fields: Fields) -> int:
     if letter in "Qq":
         return (_field(fields, "month") + 2) // 3
     if letter == "A":
-        seconds = _field(fields, "hour") * 3600 + fields["minute"] * 60 + fields["second"]
-        return int(seconds * 1000 + fields["nano"] // 1_000_000)
+        return _nano_of_day(fields) // 1_000_000
     return _field(fields, _NUMBERS[letter])
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from decimal import ROUND_HALF_UP, Decimal
+from decimal import MAX_PREC, ROUND_HALF_UP, Context, Decimal
 from typing import Any, Final
 
 from rayft.graph.library.apoc.support.values import check_chars, text_of
@@ -92,7 +92,8 @@ def _real(kind: str, value: float, precision: int, flags: str) -> str:
         return "NaN" if value != value else "Infinity"
     if kind == "f":
         # Java rounds half up, whereas Python rounds half to even.
-        digits = Decimal(repr(abs(value))).quantize(Decimal(1).scaleb(-precision), ROUND_HALF_UP)
+        exact = Context(prec=MAX_PREC, rounding=ROUND_HALF_UP)
+        digits = exact.quantize(Decimal(repr(abs(value))), Decimal(f"1e-{precision}"))
         return f"{digits:,f}" if "," in flags else f"{digits:f}"
     return format(abs(value), f".{precision}{kind}")
 
