@@ -50,9 +50,6 @@ _DEPTH_MAX = 100
 _PLAIN = (
     type(None),
     bool,
-    str,
-    float,
-    bytes,
     Date,
     DateTime,
     Duration,
@@ -227,6 +224,11 @@ def cypher_value(name: str, value: Any) -> Any:
 
 
 def _converted(name: str, value: Any, depth: int) -> Any:
+    # The engine tests exact types, so subclasses such as ``np.float64`` and enums are converted.
+    if isinstance(value, str):
+        return str.__str__(value)  # ``str`` can give the name of an enum's member
+    if isinstance(value, float):
+        return float(value)
     if isinstance(value, _PLAIN):
         return value
     if isinstance(value, int) and value in _INTEGERS:
@@ -240,12 +242,12 @@ def _converted(name: str, value: Any, depth: int) -> Any:
         return PathRef(nodes, tuple(each.id for each in value.relationships))
     if isinstance(value, PYTHON_TEMPORALS):
         return temporal_from_python(value)
-    if isinstance(value, bytearray):
+    if isinstance(value, (bytes, bytearray)):
         return bytes(value)
     if depth and isinstance(value, (list, tuple)):
         return [_converted(name, item, depth - 1) for item in value]
     if depth and isinstance(value, Mapping) and all(isinstance(key, str) for key in value):
-        return {key: _converted(name, item, depth - 1) for key, item in value.items()}
+        return {str.__str__(key): _converted(name, item, depth - 1) for key, item in value.items()}
     if hasattr(value, "tolist"):  # NumPy's arrays and numbers
         plain = value.tolist()
         if type(plain) is not type(value):

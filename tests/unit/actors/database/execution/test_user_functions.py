@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import datetime
+import enum
 import itertools
 import random
 import subprocess
@@ -16,6 +17,7 @@ from types import FrameType
 from typing import Any
 from zoneinfo import ZoneInfo
 
+import numpy as np
 import pytest
 from machines import Machines, OneMachine
 
@@ -549,3 +551,9 @@ def test_a_function_returns_pythons_temporal_values(db, value, literal):
     db.register(lambda: value, "f")
     db.query("CREATE (:T {value: f()})")
     assert column(db, f"MATCH (t:T) RETURN t.value = {literal}") == [True]
+
+
+def test_subclasses_of_plain_types_become_plain_values(db):
+    member = enum.Enum("Letter", {"A": "a"}, type=str).A
+    db.register(lambda: [member, np.str_("a"), np.float64(1.5), {member: np.bytes_(b"x")}], "f")
+    assert column(db, "UNWIND f() + keys(f()[3]) AS x RETURN DISTINCT x") == ["a", 1.5, {"a": b"x"}]
