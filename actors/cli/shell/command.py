@@ -158,6 +158,8 @@ def _run_script(session: ShellSession, name: str, lines: Iterable[str], fail_at_
     status, begun = 0, 0
     try:
         for statement in split_script(lines):
+            if not session.in_transaction:
+                begun = statement.line
             try:
                 session.run(statement)
             except EndOfShell:
@@ -167,7 +169,6 @@ def _run_script(session: ShellSession, name: str, lines: Iterable[str], fail_at_
                 status = max(status, error.exit_code)
                 if not fail_at_end:
                     break
-            begun = begun if session.in_transaction and begun else statement.line
     except UnicodeDecodeError as error:
         click.echo(f"{name or '-c'}: this is not UTF-8 text ({error}). Save it as UTF-8.", err=True)
         status = NOT_DONE_STATUS

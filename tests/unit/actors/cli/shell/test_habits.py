@@ -6,6 +6,7 @@ import neo4j
 import pytest
 
 import rayft
+from rayft.actors.cli.shell.command import _run_script
 from rayft.actors.cli.shell.prompt import _run, is_complete
 from rayft.actors.cli.shell.session import ShellSession
 
@@ -36,3 +37,10 @@ def test_what_is_typed(session, capsys, typed, parts) -> None:
     _run(session, typed)
     said = "".join(capsys.readouterr())
     assert [part for part in parts if part not in said] == [], said
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("before", ["\n\n", "RETURN 1;\n\n", ":begin\n:commit\n"])
+def test_an_open_transaction_is_reported_at_its_begin(session, capsys, before) -> None:
+    assert _run_script(session, "script", [f"{before}:begin\nRETURN 2;\n"], False)
+    assert "script:3: the transaction has no :commit" in capsys.readouterr().err
