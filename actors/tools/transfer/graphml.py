@@ -176,6 +176,11 @@ class _GraphmlParser:
             raise FileProblem(f"{self._file} is XML, but not GraphML: it begins with <{name}>")
         self._has_root = True
         if name == "key":
+            if "id" not in attributes:
+                raise FileProblem(
+                    f"{self._file}:{self._parser.CurrentLineNumber}: this <key> has no id. "
+                    "Add the id that its <data> elements refer to"
+                )
             kind = attributes.get("attr.type", "string")
             listed = attributes.get("attr.list")
             kind = f"{_READ.get(listed, listed)}[]" if listed else _READ.get(kind, kind)

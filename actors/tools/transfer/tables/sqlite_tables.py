@@ -47,16 +47,16 @@ class _SqliteTable(Table):
         super().__init__(name, f"{path}[{name}]", [row[0] for row in columns], count, [path])
         self.part = name
         self._encoding = encoding
-        cells = {row[0].lower(): f"own.{_quoted(row[0])}" for row in columns}
+        cells = {_folded(row[0]): f"own.{_quoted(row[0])}" for row in columns}
         self._booleans = [n for n, row in enumerate(columns) if row[1].upper().startswith("BOOL")]
         keyed = sorted((row[2], header) for row, header in zip(columns, self.header, strict=True))
         self.primary_key = tuple(header for place, header in keyed if place)
-        spelled = {header.lower(): header for header in self.header}
+        spelled = dict(zip(cells, self.header, strict=True))
         foreign_keys = []
         declared = [] if query else database.execute(_FOREIGN_KEYS, [name]).fetchall()
         for _, group in groupby(declared, lambda row: row[0]):
             rows = list(group)
-            own = tuple(spelled[row[2].strip().lower()] for row in rows)
+            own = tuple(spelled[_folded(row[2])] for row in rows)
             key = tuple(row[3] for row in rows if row[3])
             foreign_keys.append(ForeignKey(own, rows[0][1], key))
             cells |= _as_the_key_is_spelled(database, [row[2] for row in rows], rows[0][1], key)
@@ -99,16 +99,21 @@ def _as_the_key_is_spelled(
         return {}
     there = sorted(database.execute(_COLUMNS, [table]), key=lambda row: row[2])
     key = key or tuple(row[0] for row in there if row[2])
-    if len(key) != len(columns) or {*map(str.lower, key)} - {row[0].lower() for row in there}:
+    if len(key) != len(columns) or {*map(_folded, key)} - {_folded(row[0]) for row in there}:
         return {}
     pairs = {
-        name.lower(): (f"other.{_quoted(part)}", f"own.{_quoted(name)}")
+        _folded(name): (f"other.{_quoted(part)}", f"own.{_quoted(name)}")
         for name, part in zip(columns, key, strict=True)
     }
     row = f"FROM {_quoted(table)} AS other WHERE " + " AND ".join(map(" = ".join, pairs.values()))
     return {
         name: f"coalesce((SELECT {other} {row}), {own})" for name, (other, own) in pairs.items()
     }
+
+
+def _folded(name: str) -> str:
+    """A name as SQLite compares it: only ASCII letters lose their case."""
+    return name.encode().lower().decode()
 
 
 def _quoted(name: str) -> str:

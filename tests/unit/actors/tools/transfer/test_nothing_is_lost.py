@@ -97,6 +97,24 @@ def test_sqlite_with_an_rtree_keys_without_case_and_latin_1(command: Command) ->
     assert "virtual table 'box'" in command.said and "not UTF-8" in command.said
 
 
+def test_sqlite_columns_that_differ_in_the_case_of_an_umlaut(command: Command) -> None:
+    with closing(sqlite3.connect("map.db")) as database:
+        database.executescript("""
+            CREATE TABLE land (name TEXT COLLATE NOCASE PRIMARY KEY);
+            CREATE TABLE town (name TEXT PRIMARY KEY, Ä, ä, Ö REFERENCES land, ö);
+            INSERT INTO land VALUES ('AT'); INSERT INTO town VALUES ('Linz', 2, 3, 'at', 4);
+        """)
+    command("map.db")
+    assert command.nodes("Town") == [{"name": "Linz", "Ä": 2, "ä": 3, "ö": 4}]
+    assert len(command.relationships()) == 1
+
+
+def test_a_graphml_key_without_an_id_is_reported(command: Command) -> None:
+    command.write({"a.graphml": '<graphml>\n<key/><graph><node id="a"/></graph></graphml>'})
+    command("a.graphml", status=1)
+    assert "a.graphml:2: this <key> has no id" in command.said
+
+
 def test_the_nodes_within_a_wide_table_are_only_offered(command: Command) -> None:
     command.write({"lines.csv": WIDE})
     command("lines.csv")
