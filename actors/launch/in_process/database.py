@@ -242,7 +242,7 @@ class InProcessDatabase:
             server_cleanup,
             read_only=read_only,
         )
-        self.direct_reads = DirectReads(self.server.assembly, own_log)
+        self.direct_reads = DirectReads(self.server.assembly, own_log, self.gateway.times)
         server_cleanup.callback(self.direct_reads.close)
         self.gateway.start(self.server)
 

@@ -29,6 +29,7 @@ from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.query_log import TextTotals
 from rayft.actors.database.execution.results import ROWS_BEFORE_COLUMNS
 from rayft.actors.database.execution.statement_context import StatementContext
+from rayft.actors.database.gateway.connections.request_times import RequestTimes
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.server.assembly import Assembly
@@ -78,10 +79,11 @@ class DirectReads:
     The reads have the privileges of the cluster itself, like every handle of ``rayft.open``.
     """
 
-    def __init__(self, assembly: Assembly, own_log: OwnLog) -> None:
+    def __init__(self, assembly: Assembly, own_log: OwnLog, times: RequestTimes) -> None:
         self._executor = assembly.executor
         self._replica = assembly.replica
         self._own_log = own_log
+        self._times = times
         self._thread = ReadThread()
 
     def close(self) -> None:
@@ -122,6 +124,7 @@ class DirectReads:
             return None
         if result is not None:
             totals.add_small(result.rows, result.seconds, 0.0)
+            self._times.answered("Run", "Success", result.seconds)
         return result
 
     def _seconds_for_operators(self, totals: TextTotals, timeout: float) -> float:

@@ -75,6 +75,7 @@ class InProcessGateway:
         )
         self._frontend = Frontend(self._router, DEFAULT_BOLT)
         self.secret = self._frontend.secret
+        self.times = self._frontend.times
         self._admission = Admission(
             strangers_max=limits.STRANGERS_MAX,
             clients_max=DEFAULT_BOLT.connections_max,

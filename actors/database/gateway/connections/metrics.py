@@ -111,7 +111,7 @@ class _RequestHistogram(Collector):
         family = HistogramMetricFamily(name, "From a Bolt request to its answer", labels=labels)
         bounds = [*map(str, SECONDS), "+Inf"]
         summed: dict[tuple[str, str], list[float]] = {}
-        for kinds in (self._times.kinds, *self.of_others.values()):
+        for kinds in (self._times.kinds.copy(), *self.of_others.values()):
             for kind, numbers in kinds.items():
                 summed[kind] = list(map(add, summed.get(kind, repeat(0)), numbers))
         for kind, (*counts, seconds) in summed.items():

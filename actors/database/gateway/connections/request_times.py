@@ -11,7 +11,11 @@ SECONDS = (0.001, 0.003, 0.01, 0.03, 0.1, 0.3, 1.0, 3.0, 10.0, 30.0, 100.0)
 
 
 class RequestTimes:
-    """A lock-free latency histogram for one thread. Prometheus's takes two locks per request."""
+    """A lock-free latency histogram. Prometheus's takes two locks per request.
+
+    In ``rayft.open``, callers' threads also record their direct reads. A race can at worst lose a
+    sample.
+    """
 
     def __init__(self) -> None:
         # Maps (request, outcome) to a list: the count of each bucket, the overflow count, and the

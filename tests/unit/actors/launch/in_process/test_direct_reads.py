@@ -7,6 +7,7 @@ import itertools
 import sys
 import threading
 from dataclasses import replace
+from urllib.request import urlopen
 
 import pytest
 
@@ -225,3 +226,16 @@ def test_an_interrupt_anywhere_in_a_first_read_of_the_files_spoils_nothing(tmp_p
         if not interrupted:
             break
     assert point > 100
+
+
+def test_the_request_metrics_count_a_direct_read(db, sent):
+    def runs():
+        series = b'rayft_bolt_request_seconds_count{outcome="Success",request="Run"}'
+        with urlopen(db.serve().replace("bolt", "http") + "/metrics") as page:
+            return next(float(line.split()[1]) for line in page if line.startswith(series))
+
+    warm(db, LOOKUP, id=7)
+    before = runs()
+    sent.clear()
+    db.query(LOOKUP, id=7).consume()
+    assert not sent and runs() == before + 1
