@@ -124,10 +124,11 @@ class Transaction:
             clock: returns the start time of each statement. With None, all start at ``now``.
             limits: the resource limits and permissions of each statement.
             random: source of rand() and randomUUID(); may be shared by transactions.
-            explicit: defers constraint checks until ``write_set`` is applied as a whole, because a
-                later statement may add what a constraint requires of a new entity.
+            explicit: defers existence and type constraints until ``write_set`` is applied as a
+                whole, because a later statement may add what they require of a new entity.
             shared: others read ``root``, so the transaction forks it before the first change. Most
-                small transactions never do."""
+                small transactions never do.
+        """
         self._engine = engine
         self._explicit = explicit
         self._shared = shared
@@ -194,8 +195,8 @@ class Transaction:
 
         Returns None, with nothing done, if the statement is not known to be small, turns out large,
         or fails. ``run`` then runs it, or reports the error. With ``may_wait``, the statement may
-        call user-defined functions, but it is not retried if the previous attempt to run it here
-        was unsuccessful.
+        call procedures that can take long, such as a vector search. It is then not retried if its
+        previous attempt here was unsuccessful.
 
         Raises:
             CorruptionError: a stored block cannot be read, and the transaction has failed.
@@ -368,7 +369,7 @@ class Transaction:
             self._pending.extend(write_set)
         elif (self._explicit or self._shared) and self.limits.restrictions is None:
             self._pending = write_set
-        else:  # apply now: the overlay cannot check privileges or keys hidden from the user
+        else:  # apply now: only the user's view can check privileges and hidden unique keys
             self._overlay = None
             self._own_root()
             try:

@@ -29,7 +29,7 @@ from rayft.graph.values.semantics import order_key
 __all__ = ["PRODUCERS"]
 
 _FLOATS = {float}
-# If all values of a column have one of these types, Python sorts them as Cypher does.
+# Python sorts a column as Cypher does if it has only integers, or only strings.
 _ORDERED_ALIKE = ({int}, {str})
 
 

@@ -28,7 +28,10 @@ __all__ = ["PRODUCERS"]
 def _or_nulls(
     g: Generator, inner: p.Plan, argument: Row, names: Iterable[str], stops: tuple[str, ...]
 ) -> Iterator[Row]:
-    """Generate a loop over the columns ``names`` of ``inner``, or one row of nulls if empty."""
+    """Generate a loop over the rows of ``inner``, or over one row of nulls if it has none.
+
+    Only the columns ``names`` are kept.
+    """
     held = g.assign("[]")
     with g.rows(inner, Enclosing(argument)) as row:
         added = {name: row[name] for name in names}

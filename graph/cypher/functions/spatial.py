@@ -1,8 +1,8 @@
 """Points and distances. Coordinate systems: cartesian and WGS 84, each in two and three dimensions.
 
-Distances on WGS 84 are great circles (haversine formula) on a sphere of 6,378,140 m, or for 3D
-points, at their mean height above it. The difference in height is then added by the Pythagorean
-theorem.
+Distances on WGS 84 are great circles (haversine formula) on a sphere of radius 6,378,140 m. For 3D
+points, the arc is measured at their mean height, and is combined with their difference in height by
+the Pythagorean theorem.
 """
 
 from __future__ import annotations

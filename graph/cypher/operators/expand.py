@@ -485,7 +485,10 @@ class BoundRelationshipOperator(Operator):
 
 
 class BoundRelationshipsOperator(Operator):
-    """Matches a variable-length pattern against an already bound list of relationships."""
+    """Matches a variable-length pattern against an already bound list of relationships.
+
+    The relationships must form a chain.
+    """
 
     __slots__ = (
         "bound",

@@ -39,7 +39,7 @@ class Profile:
     def __init__(self, clock: Callable[[], float] | None) -> None:
         self.operators: dict[int, Measured] = {}
         # ``plan`` is the parallel plan, if one has run. ``parts`` has the processor seconds of the
-        # parts, by Gather operator and by worker. The worker "" is the statement's own thread.
+        # parts, keyed by Gather operator and worker. The worker "" is the statement's own thread.
         self.plan: Plan | None = None
         self.parts: dict[int, dict[str, list[float]]] = {}
         self._clock = clock

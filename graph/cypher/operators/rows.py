@@ -250,7 +250,7 @@ class UnwindOperator(Operator):
 
 
 def unwound(value: Any) -> Any:
-    """Return the elements that UNWIND outputs: none for null, and itself for a non-list value."""
+    """Return the elements for UNWIND. Null has none, and any other non-list value is one."""
     if value is None:
         return ()
     return value if type(value) in (list, tuple, range) else (value,)

@@ -112,7 +112,10 @@ class TokenCursor:
         self.at += 1
 
     def accept_word(self, word: str) -> bool:
-        """Consume the next token if it is ``word``, which is upper-case and no lexer keyword."""
+        """Consume the next token if it is ``word``, and return whether it did.
+
+        ``word`` must be in upper case. For a keyword of the lexer, use ``accept`` instead.
+        """
         at = self.at
         if self.kinds[at] == "NAME" and self.values[at].upper() == word:
             if self.tokens.text[self.starts[at]] == "`":

@@ -39,7 +39,7 @@ class PartQueue(Protocol):
     def put(self, part: WorkerPart) -> None: ...
 
     def take(self, timeout_seconds: float) -> Sequence[WorkerPart]:
-        """Wait for workers to hand parts back, and return those new since the last call."""
+        """Return the parts handed back since the last call, waiting for one if there are none."""
 
     def close(self) -> None:
         """Cancel the outstanding parts, without waiting for them to stop."""

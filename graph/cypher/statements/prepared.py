@@ -70,10 +70,10 @@ class Executable:
     fields: tuple[str, ...]
     # Whether the plan has a Cartesian product of unconnected parts (``remarks.py``).
     multiplies: bool = False
-    # The plan as a generated Python function, for small runs. None for a fragment of a batched
-    # statement.
+    # The plan as a generated Python function, for small runs. None for one of the pieces into which
+    # CALL { } IN TRANSACTIONS splits a statement.
     generated: Generated | None = None
-    # Chooses between serial and parallel runs. None for a fragment of a batched statement.
+    # Chooses between serial and parallel runs. Also None for such a piece.
     division: Division | None = None
 
 
@@ -121,7 +121,7 @@ class Shape:
         self.text = text
         self.remarks = analysed.remarks if text else ()
         self.statement = analysed.statement
-        # The fragments of a statement with CALL { } IN TRANSACTIONS (``graph.in_transactions``).
+        # The pieces of a statement with CALL { } IN TRANSACTIONS (``graph.in_transactions``).
         self.pieces: tuple[Shape, ...] = ()
         # Set if the statement calls a procedure that commits in batches. It turns the arguments of
         # a call into the statement to run.

@@ -43,7 +43,7 @@ _RENAMED = (("alpha.", ""), ("beta.", ""), ("graph.create", "graph.project"))
 
 
 def missing_gds_name(name: str, known: Iterable[str]) -> str:
-    """Build the hint for an unknown ``gds`` name's error, which suggests the closest name."""
+    """Build the end of the error message for an unknown ``gds`` name. It suggests a known one."""
     names = {each.lower(): each for each in known if each.startswith(GDS)}
     wanted = name[:_NAME_CHARS_MAX].lower()
     for old, new in _RENAMED:

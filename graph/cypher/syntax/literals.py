@@ -43,8 +43,8 @@ __all__ = [
 _TEMPORAL: Final = (Date, DateTime, Duration, Time)
 _SCALARS: Final = frozenset((type(None), bool, int, float, str, *_TEMPORAL))
 _PLAIN_NAME: Final = re.compile(r"[^\W\d]\w*", re.ASCII)
-# Escape sequences for control characters, line separators, and surrogates, which UTF-8 cannot
-# encode.
+# Escape sequences for control characters and line separators, which would affect a terminal, and
+# for surrogates, which UTF-8 cannot encode.
 CONTROLS: Final = {
     code: f"\\u{code:04x}"
     for code in (*range(32), *range(127, 160), 0x2028, 0x2029, *range(0xD800, 0xE000))

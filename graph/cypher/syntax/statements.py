@@ -123,7 +123,7 @@ class ShowCommand:
     types: tuple[str, ...] = ()
     # Strings or lists of strings that select rows by their first column. Empty means all rows.
     names: tuple[Expression, ...] = ()
-    # The offset of YIELD in the query text.
+    # The offset of the YIELD items in the query text, for error messages.
     position: int = field(default=-1, compare=False, repr=False, kw_only=True)
 
 

@@ -19,7 +19,7 @@ COMPATIBLE_VERSION = "5.26.0"
 
 
 def _in_use(root: GraphReads, names: Iterable[str], entity: str) -> Rows:
-    """Return a row for each given label or type, and for each that an index or constraint uses."""
+    """Return rows for ``names``, and for the labels or types that indexes and constraints use."""
     indexed = (name for i in root.indexes() if i.entity == entity for name in i.labels)
     ruled = (rule.label for rule in root.constraints() if rule.entity == entity)
     return [(name,) for name in dict.fromkeys((*names, *indexed, *ruled)) if name]

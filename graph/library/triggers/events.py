@@ -160,7 +160,10 @@ def _is_note(root: Root, entity: str, id: int) -> bool:
 
 
 def _ids(steps: Sequence[Any], entity: str, root: Root, budget: Budget) -> list[int]:
-    """The ids of the entities that write steps touch and ``root`` has, without progress notes."""
+    """Return the ids of the entities that the write ``steps`` touch and that exist in ``root``.
+
+    The nodes in which an import records its progress are left out (``_NOTE_KEYS``).
+    """
     exists, pages = _existence(root, entity), _pages(steps, budget)
     return [id for ids in pages for id in ids if exists(id) and not _is_note(root, entity, id)]
 

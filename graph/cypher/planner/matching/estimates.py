@@ -244,7 +244,7 @@ class Estimates:
         if (sampled := self._sampled(name := value.subject.name)) is None:
             return None
         present, distinct = self.statistics.values(*sampled, value.key)
-        # Assume that an unlabelled node that an expansion has reached has the property.
+        # If an expansion has led to an unlabelled node, assume that the node has the property.
         return 1.0 if sampled[1] is None and name in reached else present, distinct
 
     def _sampled(self, name: str) -> tuple[str, str | None] | None:

@@ -41,7 +41,10 @@ def finds_ends_first(pattern: s.PathPattern, where: s.Expression | None, scope: 
 
 
 def _has_open_end(pattern: s.PathPattern, where: s.Expression | None, scope: Scope) -> bool:
-    """Whether an end node of a path is unbound, and has no inline condition or ``=``/IN test."""
+    """Whether an end node of a path is unbound, and could be any node with its labels.
+
+    Such a node has no property map, no inline WHERE, and no ``=`` or IN test in ``where``.
+    """
     equal = [c for c in conjuncts(where) if isinstance(c, s.Binary) and c.operator in ("=", "IN")]
     named = scope.keys() | free_variables(tuple(equal))
     return any(

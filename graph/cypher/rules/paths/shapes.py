@@ -48,8 +48,8 @@ def _allows(step: p.VariableExpand, other: _Link) -> bool:
 def _along(step: p.VariableExpand, other: _Link) -> tuple[str | None, str | None] | None:
     """Return the two end nodes of ``other``, ordered in the direction that ``step`` follows.
 
-    Returns None if either is undirected, or if ``other`` can match relationships that ``step``
-    cannot.
+    Returns None if ``step`` or ``other`` is undirected, or if ``other`` can match relationships
+    that ``step`` cannot.
     """
     if s.Direction.BOTH in (step.direction, other.direction) or not _allows(step, other):
         return None

@@ -56,7 +56,7 @@ class _Wanted(NamedTuple):
 
 
 class BestPathsOperator(PathMethodOperator):
-    """Joins input rows with their best paths by length or cost, for ORDER BY with LIMIT."""
+    """Joins input rows with their best paths by length or cost (``plan.BestPaths``)."""
 
     __slots__ = ("accepts", "count", "page_size", "plan")
 
