@@ -160,7 +160,9 @@ def decode_change(data: bytes) -> TriggerChange:
     try:
         change: TriggerChange = _CHANGES.decode(data)
     except msgspec.DecodeError as error:
-        raise CorruptionError(f"a change of a trigger is damaged: {error}") from error
+        raise CorruptionError(
+            f"an encoded change to a trigger's definition, state or backlog is damaged: {error}"
+        ) from error
     return change
 
 

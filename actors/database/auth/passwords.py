@@ -82,7 +82,7 @@ def matches(password: str, kept: str) -> bool:
     """Whether a password matches the hash ``kept``. The comparison takes constant time."""
     match = _HASH.match(kept)
     if match is None:
-        raise ValueError("this is not a valid password hash")
+        raise ValueError("the password cannot be checked, because its stored hash is malformed")
     log_n, r, p = (int(number) for number in match.groups()[:3])
     salt, digest = (_decode(text) for text in match.groups()[3:])
     return hmac.compare_digest(_scrypt(password, salt, log_n, r, p), digest)

@@ -49,11 +49,13 @@ def clean_files(disk: Disk, checkpoint: Checkpoint) -> set[int]:
 
 
 def punch(disk: Disk, file: BlockFile) -> bool:
-    """Durably remove the ``unreachable`` bytes of a renumbered file. Returns whether they are gone.
+    """Durably erase ``file.unreachable`` by punching holes. Return whether that succeeded.
 
-    The parity can reveal dead bytes, too. It is replaced first, so a file with only zeros outside
-    its live blocks is clean. A file whose parity does not match is left to be copied: it is
-    damaged, or a crash has interrupted this function.
+    Erased bytes could be reconstructed from the file's old parity, so the parity is replaced
+    before any hole is punched. If the dead ranges read as zeros, both steps are therefore done.
+
+    If the parity does not match the data, the file is damaged or a crash interrupted an earlier
+    call. The result is then False, and the live blocks must be copied to a new file instead.
     """
     if any(syndrome_of(file.read_bytes, file.size)):
         return False

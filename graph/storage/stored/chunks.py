@@ -121,10 +121,11 @@ class _ChunkForm(NamedTuple):
 def open_chunks(
     piece: Chunked, top: DirectoryReader, packing: Packing, kind: Hashable, heap: Hashable = None
 ) -> None:
-    """Lazily open the next chunks in the directory ``top`` into the empty array ``piece``.
+    """Attach the chunks that ``top`` lists next to the empty array ``piece``. They load on demand.
 
-    ``kind`` and ``heap`` identify the meaning of the cells. Roots share a chunk and its cached data
-    only if it has the same meaning, number and contents in them.
+    Loaded chunks are cached, so that versions of a graph can share them. A cached chunk is reused
+    only if its number, contents, ``kind`` and ``heap`` all match. ``kind`` says what the array
+    stores, such as ``("label", "Person")``. ``heap`` identifies the heap that its cells refer to.
     """
     piece.is_stored = True
     open_parts(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top, packing)

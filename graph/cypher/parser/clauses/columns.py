@@ -97,8 +97,8 @@ def _declared(clause: Clause) -> Iterator[str]:
     elif isinstance(clause, CallProcedure):
         if clause.all_columns:
             raise CypherSyntaxError(
-                "RETURN * in a conditional query or in a UNION after NEXT needs YIELD with names "
-                "and not YIELD *",
+                "YIELD * cannot be used here, in a query with NEXT, WHEN or a nested UNION. List "
+                "the procedure's columns by name, as in CALL db.labels() YIELD label",
                 detail="UnexpectedSyntax",
             )
         yield from (name for _, name in clause.yields or ())

@@ -252,8 +252,9 @@ class PathMethodOperator(Operator):
             within = goal.cost_limit.subgraph(row, steps, starts, reverse=step.reverse)
         maximum = min((n for n in (steps.maximum, within) if isinstance(n, int)), default=None)
         if not isinstance(subgraph := within, Subgraph):
-            # An earlier ``PathSummary`` reports only the relationships that it used on cycles, so
-            # its list of relationships to avoid is often empty.
+            # The ``distinct_from`` columns hold relationships that this path must not reuse. Skip
+            # empty lists. They are common, because an earlier ``PathSummary`` lists only the
+            # relationships on cycles: a path that continues from its end can reach no others again.
             own = group.slice(0, 1).columns
             avoided = tuple(name for name in steps.distinct_from if own[name].to_list() != [[]])
             network = replace(steps, distinct_from=avoided).network(
