@@ -3,8 +3,11 @@
     python benchmarks/embeddings.py [--size 1000000] [--dimensions 768] [--memory-mib 1024]
 
 The vectors are drawn: overlapping clusters in 48 directions, with noise. After each event, the same
-searches run again. The command fails if the load or the index causes an election, or if recall at
-10 is below 0.98. Each server needs 4 bytes of disk for a number, and twice that during the move.
+searches run again. Processor time is that of all servers and gateways, as a mean without the first
+search.
+
+The command fails if the load or the index causes an election, or if recall at 10 is below 0.98.
+Each server needs 4 bytes of disk for a number, and twice that during the move.
 """
 
 from __future__ import annotations
@@ -19,8 +22,8 @@ from typing import Any
 
 import numpy as np
 import pyarrow as pa
+from databases import processes, processor_seconds
 from local_cluster import LocalCluster, kill_server, raft_infos, wait_until_healthy
-from readers import processor_seconds
 
 import rayft
 
@@ -65,16 +68,17 @@ def connected(cluster: LocalCluster, database: str | None = "chunks") -> rayft.D
 def search(cluster: LocalCluster, event: str, queries: Any, right: Any) -> float:
     """Print a row of the table, and return the recall."""
     times, costs, hits = [], [], []
+    actors = processes(cluster)
     with connected(cluster) as db:
         for query, expected in zip(queries, right, strict=True):
-            used = processor_seconds(cluster)
+            used = processor_seconds(actors)
             began = time.monotonic()
             found = [row[0] for row in db.query(SEARCH, {"vector": query.tolist()})]
             times.append(1_000 * (time.monotonic() - began))
-            costs.append(1_000 * (processor_seconds(cluster) - used).total())
+            costs.append(1_000 * (processor_seconds(actors) - used))
             hits.append(np.isin(expected, found))
     recall = float(np.mean(hits))
-    cells = [f"{ms:,.0f}" for ms in (times[0], np.median(times), np.median(costs))]
+    cells = [f"{ms:,.0f}" for ms in (times[0], np.median(times), np.mean(costs[1:]))]
     print(f"| {event} | {' | '.join(cells)} | {recall:.3f} |", flush=True)
     return recall
 
