@@ -174,8 +174,8 @@ def open(
             ``"neo4j"``.
 
     Raises:
-        ConfigurationError: an argument is invalid, or this process has already opened the directory
-            with different arguments.
+        ConfigurationError: an argument is invalid, or the directory is already open with different
+            arguments, in this process or another.
         RayftError: the directory is open in another process with an incompatible mode (see
             ``shared`` and ``read_only``), belongs to a cluster of several servers, or is damaged.
             The message says which.

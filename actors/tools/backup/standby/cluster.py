@@ -280,7 +280,7 @@ class StandbyCluster:
         for known in {name, DEFAULT_DATABASE} & self._begun.keys():
             if not self._standbys[known].followed():
                 raise NotFollowing(
-                    "this cluster has taken over from its source, and is no longer a standby"
+                    f"the database '{known}' has taken over, and is no longer a standby"
                 )
 
     # ----------------------------------------------------------------- the directory
