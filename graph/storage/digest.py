@@ -28,7 +28,7 @@ import hashlib
 import struct
 from collections.abc import Callable, Iterator
 from itertools import pairwise
-from typing import Any, Protocol
+from typing import Any, NamedTuple, Protocol
 
 import numpy as np
 
@@ -76,36 +76,55 @@ class _Hash(Protocol):
     def update(self, data: bytes | bytearray, /) -> None: ...
 
 
+class _Scan(NamedTuple):
+    """How one digest visits the chunks."""
+
+    anew: Callable[[int], bool]  # whether the chunk with this number is hashed despite its cache
+    rest: Callable[[], None]  # called between steps; it may sleep
+
+
+class _RestingHash(NamedTuple):
+    """A hash that calls ``rest`` after each update, since one chunk can have many megabytes."""
+
+    state: _Hash
+    rest: Callable[[], None]
+
+    def update(self, data: bytes | bytearray, /) -> None:
+        self.state.update(data)
+        self.rest()
+
+
 def digest(root: Reads) -> bytes:
     """Hash a root's contents to 16 bytes (BLAKE2b), which are equal for equal graphs.
 
     Reads all data, and uses no cached chunk digests.
     """
-    return _digest(root, lambda number: True)
+    return _digest(root, _Scan(lambda number: True, lambda: None))
 
 
-def quick_digest(root: Reads, turn: int = 0) -> bytes:
+def quick_digest(root: Reads, turn: int = 0, rest: Callable[[], None] = lambda: None) -> bytes:
     """Compute ``digest`` faster, from the cached digests of unchanged chunks.
 
     Increase ``turn`` with each call: it selects the chunks that are hashed again anyway.
+    ``rest`` is called after each step of hashing, and may sleep.
     """
     part = turn % SCRUB_TURNS
-    return _digest(root, lambda number: number % SCRUB_TURNS == part)
+    return _digest(root, _Scan(lambda number: number % SCRUB_TURNS == part, rest))
 
 
-def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
+def _digest(root: Reads, scan: _Scan) -> bytes:
     state = hashlib.blake2b(_VERSION, digest_size=DIGEST_BYTES)
     _numbers(state, root.next_node_id, root.next_relationship_id)
     for names in (root.label_names, root.type_names, root.key_names):
         state.update(_of_names(names))
     _numbers(state, root.alive.count)
-    _chunks(state, root.alive, _bitmap_rows, anew)
-    _table(state, root.labels_members, len(root.label_names), anew)
+    _chunks(state, root.alive, _bitmap_rows, scan)
+    _table(state, root.labels_members, len(root.label_names), scan)
     for columns in (root.node_columns, root.relationship_columns):
-        _table(state, columns, len(root.key_names), anew)
+        _table(state, columns, len(root.key_names), scan)
     _numbers(state, root.table.count)
     state.update(root.topology.tallies(len(root.type_names)).tobytes())
-    _chunks(state, root.table, _relationship_rows, anew)
+    _chunks(state, root.table, _relationship_rows, scan)
     state.update(_of_schema(root.schema))
     for projection in root.projections.entries.values():
         state.update(_framed(projection.owner, projection.name))
@@ -155,25 +174,24 @@ def _of_schema(schema: Schema) -> bytes:
 _Rows = Callable[[_Hash, Chunked, Arrays], bool]
 
 
-def _chunks(state: _Hash, piece: Chunked, rows: _Rows, anew: Callable[[int], bool]) -> None:
+def _chunks(state: _Hash, piece: Chunked, rows: _Rows, scan: _Scan) -> None:
     """Feed the numbers and digests of a chunked array's non-empty chunks to the hash."""
-    entries = _entries(piece, piece.packing, rows, anew)
+    entries = _entries(piece, piece.packing, rows, scan)
     _numbers(state, len(entries))
     state.update(entries.tobytes())
 
 
-def _entries(
-    piece: Chunked, packing: Packing, rows: _Rows, anew: Callable[[int], bool]
-) -> IntArray:
+def _entries(piece: Chunked, packing: Packing, rows: _Rows, scan: _Scan) -> IntArray:
     """Return a row for each non-empty chunk: its number, and its digest as two int64 values."""
     found = bytearray()
     for number in piece.order():
         chunk = piece.chunks[number]
         if (pack := packing.packs.get(number)) is not None:
-            if chunk.digest is None or anew(number):
+            if chunk.digest is None or scan.anew(number):
                 chunk.digest = _of_packed_chunk(piece, chunk.arrays, pack)
+                scan.rest()
             found += chunk.digest
-        elif kept := _of_chunk(piece, chunk, rows, anew(number)):
+        elif kept := _of_chunk(piece, chunk, rows, scan.anew(number), scan.rest):
             found += _NUMBER.pack(number) + kept
     return np.frombuffer(found, "<i8").reshape(-1, 3)
 
@@ -201,7 +219,7 @@ def _of_relationship_stretches(starts: IntArray, columns: IntArray) -> Iterator[
         yield state.digest()
 
 
-def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int], bool]) -> None:
+def _table(state: _Hash, table: CellTable[Any], names: int, scan: _Scan) -> None:
     """Hash each key's or label's cell count and chunk digests. ``names`` is the catalog's size."""
     is_labels, counts = isinstance(table, Labels), np.zeros(names, "<i8")
     parts = [np.empty((0, 4), "<i8")]
@@ -210,11 +228,12 @@ def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int]
     rows = _bitmap_rows if is_labels else _column_rows
     for name, array in table.arrays.items():
         counts[name] += array.count
-        found = _entries(array, table.packing, rows, anew)
+        found = _entries(array, table.packing, rows, scan)
         parts.append(np.column_stack([np.full(len(found), name), found]))
     for number in sorted(table.sparse.chunks):
         heap = None if is_labels else table.sparse.heap
-        parts.append(_of_sparse_chunk(table, number, heap, anew(number)))
+        parts.append(_of_sparse_chunk(table, number, heap, scan.anew(number)))
+        scan.rest()
     entries = np.concatenate(parts)  # rows of (key or label id, chunk number, digest)
     entries = entries[np.lexsort((entries[:, 1], entries[:, 0]))]
     lengths = np.bincount(entries[:, 0], minlength=names)
@@ -269,12 +288,14 @@ def _of_stretches(
         yield state.digest()
 
 
-def _of_chunk(piece: Chunked, chunk: CellChunk, rows: _Rows, anew: bool) -> bytes:
+def _of_chunk(
+    piece: Chunked, chunk: CellChunk, rows: _Rows, anew: bool, rest: Callable[[], None]
+) -> bytes:
     """The chunk's digest; empty for an empty chunk."""
     if chunk.digest is not None and not anew:
         return chunk.digest
     state = hashlib.blake2b(digest_size=DIGEST_BYTES)
-    chunk.digest = state.digest() if rows(state, piece, chunk.arrays) else b""
+    chunk.digest = state.digest() if rows(_RestingHash(state, rest), piece, chunk.arrays) else b""
     return chunk.digest
 
 

@@ -128,7 +128,7 @@ class ServerEnvironment(Runtime):
     tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
     removed: Callable[[], None] = lambda: None
     dismiss: Callable[[int], None] = lambda peer: None
-    pause: Callable[[float], None] = lambda _: None  # throttles the thread that writes snapshots
+    pause: Callable[[float], None] = lambda _: None  # throttles snapshots and digests
     # Writes the liveness record; None disables stall detection.
     write_pulse: WritePulse | None = None
     new_engine: NewEngine = Engine
@@ -397,6 +397,7 @@ class Assembly(Keeper):
             clock=around.clock,
             entries=settings.digest_entries,
             seconds=settings.digest_seconds,
+            new_throttle=lambda: self.machine_thread.new_throttle(),
         )
         self.machine = self._machine_class()(self.replica, self.executor, self, watch)
         reading = self.machine.reading

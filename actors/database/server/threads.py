@@ -15,6 +15,7 @@ from typing import Protocol
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.base.logs import log, new_thread
+from rayft.actors.base.throttle import Throttle
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
@@ -68,11 +69,6 @@ RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 NOTE_SECONDS = 0.1
 # The chunk size of snapshots sent to a quarantined server. It equals Raft's snapshot chunk size.
 IMAGE_CHUNK_BYTES = 256 * 1024
-# After each piece of a snapshot, its thread sleeps ``PAUSE`` times as long as the piece took, up to
-# ``PAUSE_SECONDS_MAX``. A snapshot then takes four times as long, but hardly slows writes.
-PAUSE = 3.0
-PAUSE_SECONDS_MAX = 0.5
-PIECE_SECONDS_MIN = 0.0005
 
 
 def start_thread(name: str, task: Task) -> None:
@@ -233,8 +229,8 @@ class MachineThread:
     """The state machine's thread, which also takes and installs snapshots.
 
     A snapshot is written by a thread of its own from a root, which costs nothing to take. That
-    thread competes with all others for the interpreter, so it pauses after each piece for ``PAUSE``
-    times as long as the piece took (``pause`` does nothing by default).
+    thread competes with all others for the interpreter, so a ``Throttle`` makes it pause after
+    each piece (``pause`` does nothing by default).
     """
 
     def __init__(
@@ -289,7 +285,6 @@ class MachineThread:
         self.may_have_followers = True
         # The number of dropped databases as of the newest snapshot.
         self._dropped_count = machine.replica.databases.dropped_count
-        self._paused_seconds = 0.0  # the total pause time of the snapshot being written
         databases = machine.replica.databases
         self.adoption = Adoption(databases, snapshots.blocks, self.lane.submit, clock)
         self.upkeep = new_upkeep(self)
@@ -498,10 +493,10 @@ class MachineThread:
         """Write a snapshot. It runs in a thread of its own."""
         try:
             started = self._clock()
-            self._paused_seconds = 0.0
-            written = self._snapshots.write(meta, roots, self._new_rest())
+            throttle = self.new_throttle()
+            written = self._snapshots.write(meta, roots, throttle.rest)
             seconds = round(self._clock() - started, 3)
-            self._compaction.cost_seconds = seconds - self._paused_seconds
+            self._compaction.cost_seconds = seconds - throttle.paused_seconds
             sizes = {} if written is None else written.sizes()
             log.info("snapshot saved", index=meta.index, seconds=seconds, **sizes)
             if written is None:
@@ -532,23 +527,14 @@ class MachineThread:
         else:
             self._saved(meta)
 
-    def _new_rest(self) -> Callable[[], None]:
-        """Return a function that throttles snapshot writing by sleeping between its steps."""
-        begun = self._clock()
+    def new_throttle(self) -> Throttle:
+        """Make a throttle for a background job that keeps an earlier state of the graphs in use."""
+        return Throttle(self._clock, self._pause, self._is_urgent)
 
-        def rest() -> None:
-            nonlocal begun
-            worked = self._clock() - begun
-            is_urgent = self._ending or self.is_short or self._compaction.is_outrun
-            # An erasure or a full disk is waiting for this checkpoint.
-            is_urgent |= self._snapshots.blocks.frees_space
-            if worked >= PIECE_SECONDS_MIN and not is_urgent:
-                self._pause(min(PAUSE * worked, PAUSE_SECONDS_MAX))
-                now = self._clock()
-                self._paused_seconds += now - begun - worked
-                begun = now
-
-        return rest
+    def _is_urgent(self) -> bool:
+        # ``frees_space`` means that an erasure or a full disk is waiting.
+        is_awaited = self._ending or self._snapshots.blocks.frees_space
+        return is_awaited or self.is_short or (self._saving and self._compaction.is_outrun)
 
     def _saved(self, meta: SnapshotMeta) -> None:
         self._saving, self._has_image = False, not meta.is_checkpoint

@@ -28,10 +28,12 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
+from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
+from rayft.actors.base.throttle import Throttle
 from rayft.actors.database.rpc.peer_messages import DigestFound
 from rayft.actors.database.state_machine.log_commands import DigestAgreed
 from rayft.actors.database.storage.damage import DamageError
@@ -53,6 +55,9 @@ PATIENCE_SECONDS = 60.0
 # to the next one grows in proportion, up to a limit.
 CHEAP_SECONDS = 0.3
 STRETCH_MAX = 60.0
+# A digest is throttled once it has taken ``CHEAP_SECONDS``. Its pauses add up to at most this time,
+# which is half of the longest interval between two comparisons.
+PAUSED_SECONDS_MAX = 300.0
 # The first digest after a start reads all data. Above this stored size, it is delayed in
 # proportion.
 CHEAP_BYTES = 32 * 2**20
@@ -66,6 +71,11 @@ def _joined(digests: list[bytes]) -> bytes:
     if len(digests) == 1:
         return digests[0]
     return hashlib.blake2b(b"".join(digests), digest_size=DIGEST_BYTES).digest()
+
+
+def _rest_if_costly(throttle: Throttle) -> None:
+    if throttle.worked_seconds > CHEAP_SECONDS and throttle.paused_seconds < PAUSED_SECONDS_MAX:
+        throttle.rest()
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +98,7 @@ class DigestWatch:
         clock: returns monotonic seconds.
         entries: the fewest log entries between two comparisons.
         seconds: the least time between two comparisons.
+        new_throttle: makes the throttle of one digest. By default, a digest never pauses.
     """
 
     def __init__(
@@ -98,12 +109,14 @@ class DigestWatch:
         clock: Callable[[], float],
         entries: int = limits.DIGEST_ENTRIES,
         seconds: float = limits.DIGEST_SECONDS,
+        new_throttle: Callable[[], Throttle] | None = None,
     ) -> None:
         self._id = server_id
         self._run = run
         self._clock = clock
         self._entries = entries
         self._seconds = seconds
+        self._new_throttle = new_throttle or partial(Throttle, clock, lambda _: None, lambda: True)
         self._lock = threading.Lock()
         # Shared with the query thread, under the lock.
         self._found: dict[int, bytes] = {}  # this server's digests, keyed by log index
@@ -168,14 +181,17 @@ class DigestWatch:
                 (index, roots), self._root = self._root, None
                 self._turn += 1
                 turn = self._turn
-            began = self._clock()
+            throttle = self._new_throttle()
+            rest = partial(_rest_if_costly, throttle)
             try:
-                found = _joined([quick_digest(opened(one, unfilled_index), turn) for one in roots])
+                found = _joined(
+                    [quick_digest(opened(one, unfilled_index), turn, rest) for one in roots]
+                )
             except DamageError:
                 continue  # this server takes no part in the comparison
             del roots
             with self._lock:
-                self._stretch = min(max(1.0, (self._clock() - began) / CHEAP_SECONDS), STRETCH_MAX)
+                self._stretch = min(max(1.0, throttle.worked_seconds / CHEAP_SECONDS), STRETCH_MAX)
                 self._found[index] = found
                 while len(self._found) > KEPT_MAX:
                     del self._found[min(self._found)]

@@ -16,6 +16,7 @@ from actor_fakes import MemoryDisk
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import DiskFailure
+from rayft.actors.base.throttle import PAUSE_SECONDS_MAX
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.server import threads
 from rayft.actors.database.server.mailbox import Mailbox
@@ -322,7 +323,7 @@ def test_the_thread_of_a_snapshot_rests_after_each_piece() -> None:
         bench.machines.apply([Entry(1, 1, NOOP, b"")])
         assert bench.next() == SnapshotSaved(1, 1, 1)
     assert len(rests) >= 2
-    assert all(0 < seconds <= threads.PAUSE_SECONDS_MAX for seconds in rests)
+    assert all(0 < seconds <= PAUSE_SECONDS_MAX for seconds in rests)
 
 
 def test_what_a_follower_needs_after_the_snapshot_it_is_sent_is_kept() -> None:

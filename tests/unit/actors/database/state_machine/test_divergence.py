@@ -8,10 +8,12 @@ from __future__ import annotations
 
 from typing import Any
 
+import numpy as np
 import pytest
 from little_cluster import LittleCluster, Server
 
 from rayft.actors.base.errors import DirectoryRefused, Diverged, Restart
+from rayft.actors.base.throttle import Throttle
 from rayft.actors.database.databases.changes import CreateDatabase, encode_change
 from rayft.actors.database.rpc.peer_messages import DigestFound
 from rayft.actors.database.rpc.replies import Status
@@ -25,6 +27,7 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import Vector
 from tests.make_request import Autocommit, make_request
 
@@ -387,7 +390,7 @@ def test_a_costly_digest_is_taken_less_often(
     bench = Watch()
     began = bench.now
 
-    def slowly(root: Root, turn: int) -> bytes:
+    def slowly(root: Root, *_: object) -> bytes:
         bench.now += took
         return digest(root)
 
@@ -397,6 +400,31 @@ def test_a_costly_digest_is_taken_less_often(
     assert not bench.watch.due(100)
     bench.now = began + interval + 0.1
     assert bench.watch.due(100)
+
+
+@pytest.mark.parametrize(
+    ("tick", "is_urgent", "slept", "pause_counts"),
+    [
+        pytest.param(0.001, False, 0, [0], id="a cheap one"),
+        pytest.param(1, False, 0, range(9, 20), id="a costly one, also within a chunk"),
+        pytest.param(1, True, 0, [0], id="an urgent one"),
+        pytest.param(1, False, 100, [3], id="pauses have a limit"),
+    ],
+)
+def test_a_digest_leaves_time_for_queries(tick, is_urgent, slept, pause_counts):
+    root, write_set, pauses, ticks = Root.empty(), WriteSet(), [], []
+    write_set.create_nodes(np.arange(4_000), (), {"v": FloatLists(np.ones((4_000, 768), "f4"))})
+    root.apply(write_set)
+
+    def clock():
+        ticks.append(tick)
+        return 100 + sum(ticks) + slept * len(pauses)
+
+    throttle = Throttle(clock, pauses.append, lambda: is_urgent)
+    watch = DigestWatch(1, run=lambda task: task(), clock=clock, new_throttle=lambda: throttle)
+    watch.asked(20, root)
+    assert len(pauses) in pause_counts
+    assert watch.report().digest == digest(root)
 
 
 @pytest.mark.parametrize(("mib", "interval"), [(1, 1.0), (320, 10.0), (10_000, 60.0)])
