@@ -22,7 +22,7 @@ class Held(PeekableExtent):
         return memoryview(self.data)
 
     def peek(self, start: int, size: int) -> bytes | None:
-        return None if self.verified else self.data[start : start + size]
+        return self.data[start : start + size]
 
 
 class BlockStore:

@@ -196,7 +196,7 @@ class MappedBlock(PeekableExtent):
 
     def peek(self, start: int, size: int) -> bytes | None:
         file, offset = self._file, self._place[2]
-        if not isinstance(file, BlockFile) or file.has_verified(offset):
+        if not isinstance(file, BlockFile):
             return None
         try:
             return file.read_bytes(offset + start, size)

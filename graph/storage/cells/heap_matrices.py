@@ -26,6 +26,9 @@ __all__ = ["heap_matrix", "row_checksums"]
 _FIRST, _TYPECODE = attrgetter("first"), attrgetter("typecode")
 # The objects of one batch stay in the processor's cache while they are checked and copied.
 _JOINED_ROWS = 512
+# A heap with more pages (of about 1 MiB) may not fit the page cache, so scattered lists are never
+# read through its mapping. Each page fault would read far ahead, and hold the interpreter lock.
+_MAPPED_PAGES_MAX = 256
 
 
 def row_checksums(matrix: Array) -> IntArray:
@@ -72,7 +75,8 @@ def _scattered_rows(heap: Heap, numbers: IntArray, checksums: IntArray) -> Array
             rows.append(objects[number - first_object])
         else:
             page = pages[bisect_right(pages, number, key=_FIRST) - 1]
-            rows.append(_checked_value(page, number, checksum))
+            is_mapped = page.is_hot and len(pages) <= _MAPPED_PAGES_MAX
+            rows.append(page.value(number) if is_mapped else _checked_value(page, number, checksum))
     return _stacked(rows)
 
 

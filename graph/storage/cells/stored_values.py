@@ -53,7 +53,7 @@ ObjectArray = npt.NDArray[Any]
 PAGE_VALUES_MAX = 4_096
 # A page ends with the value that makes it larger than this.
 _PAGE_BYTES = 1024 * 1024
-# A page is verified and mapped once this many of its values have been read singly.
+# A page counts as hot once this many of its values have been read singly.
 _PEEKS_MAX = 256
 _STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
 _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
@@ -236,13 +236,18 @@ class ValuePage:
         rows[columns >= sizes[places, None]] = 0
         return rows
 
+    @property
+    def is_hot(self) -> bool:
+        """Whether the page is mapped already, or is used so often that it should be."""
+        return self._views is not None or self._peeks >= _PEEKS_MAX
+
     def peek(self, number: int) -> bytes | None:
         """Read one value's bytes without verifying the page, assuming equally long values.
 
-        Returns None if the page is verified already, or is used so often that it should be.
+        Returns None if the page can only be read as a whole.
         """
         extent, start = self.block.extent, 5 * self.count + 4
-        if self._views or self._peeks >= _PEEKS_MAX or not isinstance(extent, PeekableExtent):
+        if not isinstance(extent, PeekableExtent):
             return None
         self._peeks += 1
         width = max(self.size - start, 0) // self.count

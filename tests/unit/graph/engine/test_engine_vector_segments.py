@@ -241,6 +241,17 @@ def test_a_search_verifies_only_the_vectors_that_it_reads(dtype):
         search(graph, data[7])
 
 
+@pytest.mark.parametrize(("pages_max", "is_mapped"), [(1, True), (0, False)])
+def test_many_searches_map_only_the_pages_of_a_small_heap(monkeypatch, pages_max, is_mapped):
+    monkeypatch.setattr("rayft.graph.storage.cells.heap_matrices._MAPPED_PAGES_MAX", pages_max)
+    graph, store = indexed(data := normal(600)), BlockStore()
+    top, expected = store.write(graph.root), search(graph, data[7])
+    (page,) = [held for held in store.blocks.values() if data[7].tobytes() in held.data]
+    graph.root = open_root(top, store)
+    assert all(search(graph, data[7]) == expected for _ in range(20))
+    assert page.verified == is_mapped
+
+
 def clustered(rows, seed=0):
     return normal(rows, seed) + 3 * normal(30, seed + 1)[np.arange(rows) % 30]
 
