@@ -534,7 +534,8 @@ class MachineThread:
     def _is_urgent(self) -> bool:
         # ``frees_space`` means that an erasure or a full disk is waiting.
         is_awaited = self._ending or self._snapshots.blocks.frees_space
-        return is_awaited or self.is_short or (self._saving and self._compaction.is_outrun)
+        lacks_room = self.is_short or bool(self.machine.room.disk_trouble)
+        return is_awaited or lacks_room or (self._saving and self._compaction.is_outrun)
 
     def _saved(self, meta: SnapshotMeta) -> None:
         self._saving, self._has_image = False, not meta.is_checkpoint

@@ -49,7 +49,8 @@ __all__ = ["DigestWatch", "Divergence"]
 KEPT_MAX = 8
 # The interval at which a follower repeats its digest, and the leader its verdict.
 REPEAT_SECONDS = 2.0
-# The maximum time for which a comparison without a verdict delays the next one.
+# A comparison without a verdict delays the next one for this time, and for as long as the leader is
+# computing its own digest.
 PATIENCE_SECONDS = 60.0
 # Scattered writes make a large graph's digest costly. If one takes longer than this, the interval
 # to the next one grows in proportion, up to a limit.
@@ -262,7 +263,7 @@ class DigestWatch:
             applied_index - self._asked_at >= self._entries
             and waited >= self._seconds * self._stretch
             and (now - self._bulk_when >= self._seconds or waited >= self._seconds * STRETCH_MAX)
-            and (not open_ or waited >= PATIENCE_SECONDS)
+            and (not open_ or (waited >= PATIENCE_SECONDS and not self._busy))
         )
 
     def verdict(self, voters: Collection[int]) -> DigestAgreed | None:

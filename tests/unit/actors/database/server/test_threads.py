@@ -52,6 +52,7 @@ class FakeMachine:
         self.replica = Replica()
         self.reading = SimpleNamespace(is_in_use=False)
         self.writer = SimpleNamespace(work_seconds=0.0)
+        self.room = SimpleNamespace(disk_trouble="")
         self.runs: list[list[int]] = []
         self.puts_off = False
         self.archiving = SimpleNamespace(lost=0)
@@ -299,8 +300,10 @@ def test_a_snapshot_is_taken_between_two_large_commands_that_come_together() -> 
         assert bench.next() == SnapshotSaved(3, 1, 3)
 
 
-def test_the_thread_of_a_snapshot_rests_after_each_piece() -> None:
+@pytest.mark.parametrize("disk_trouble", ["", "its disk is nearly full"])
+def test_a_snapshot_rests_after_each_piece_unless_the_disk_is_full(disk_trouble: str) -> None:
     bench = Bench(threshold=1)
+    bench.machine.room.disk_trouble = disk_trouble
     rests: list[float] = []
     now = [0.0]
 
@@ -322,7 +325,7 @@ def test_the_thread_of_a_snapshot_rests_after_each_piece() -> None:
     with bench:
         bench.machines.apply([Entry(1, 1, NOOP, b"")])
         assert bench.next() == SnapshotSaved(1, 1, 1)
-    assert len(rests) >= 2
+    assert rests == [] if disk_trouble else len(rests) >= 2
     assert all(0 < seconds <= PAUSE_SECONDS_MAX for seconds in rests)
 
 

@@ -511,6 +511,15 @@ def test_when_the_next_comparison_is_due() -> None:
     assert bench.watch.due(80)
 
 
+def test_a_comparison_is_not_abandoned_while_the_leader_computes_its_digest() -> None:
+    bench = Watch()
+    bench.watch.asked(20, Root.empty())
+    bench.now += 200.0
+    assert not bench.watch.due(80)
+    bench.tasks.pop()()
+    assert bench.watch.due(80)
+
+
 def test_restart_is_not_divergence() -> None:
     assert not issubclass(Restart, Diverged)
 
