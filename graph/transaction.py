@@ -50,7 +50,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import VECTOR
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
-from rayft.graph.storage.writes.growth import growth_bytes
+from rayft.graph.storage.writes.growth import growth_bytes, memory_growth_bytes
 from rayft.graph.values.nested.float_lists import packed_lists
 from rayft.graph.values.references import materialise_column
 from rayft.graph.values.temporal.values import Moment
@@ -501,7 +501,7 @@ class Transaction:
             step = graph_type_write_set(command, root.schema, nested)
         else:
             step = schema_write_set(command, root, parameters, given, allows_nested=nested)
-        execution.budget.admit(growth_bytes(root, step))
+        execution.budget.admit(memory_growth_bytes(root, step))
         counters = self.root.apply(step) if not step.empty else Counters()
         self._add(step)
         result = Result((), iter(()), prepared.query_type, counters, plan)

@@ -46,7 +46,7 @@ from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells.stored_values import DECODED
 from rayft.graph.storage.stored.heap_usage import structure_bytes
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes.growth import data_bytes, growth_bytes
+from rayft.graph.storage.writes.growth import data_bytes, memory_growth_bytes
 
 __all__ = ["RoomWatch"]
 
@@ -232,7 +232,7 @@ class RoomWatch:
 
     def check(self, database: ServerDatabase, write_set: WriteSet, encoded_bytes: int) -> int:
         """Return the bytes that a write set adds, or raise ``GraphError`` if they do not fit."""
-        if growth := growth_bytes(database.head, write_set):
+        if growth := memory_growth_bytes(database.head, write_set):
             growth = max(growth, encoded_bytes)
             self.check_growth(growth)
         else:

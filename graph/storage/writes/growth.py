@@ -29,9 +29,9 @@ from rayft.graph.storage.schema import (
     ANY_TYPE,
     DECLARED,
     EXISTS,
-    FULLTEXT,
     NODE,
     RELATIONSHIP,
+    SEARCHED,
     TYPE,
     VECTOR,
     ConstraintSpec,
@@ -59,6 +59,7 @@ __all__ = [
     "data_bytes",
     "graph_bytes",
     "growth_bytes",
+    "memory_growth_bytes",
 ]
 
 # The next three estimates include the item's bytes in the log, which is in memory, too.
@@ -75,6 +76,9 @@ _INDEX_ENTRY_BYTES = 64
 # The ratio of a vector's size to that of its index entry. Each dimension counts as 8 bytes
 # including the log, and is quantized to one or two bits in the index.
 _VECTOR_BYTES_PER_INDEX_BYTE = 32
+# The memory that building a vector or full-text index is charged at most. Its segments move to
+# files whenever they reach half of this (``stored/searches.py``), and it pauses if memory is short.
+_SEARCH_BUILD_BYTES_MAX = 64 * 2**20
 _SAMPLE_ROWS = 256
 
 
@@ -88,6 +92,15 @@ def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
         size += _names_bytes(root, write_set.steps)
     for change in write_set.projections:
         size += 2 * change.size_bytes
+    return size
+
+
+def memory_growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
+    """The part of ``growth_bytes`` that must fit in memory at one time."""
+    size = growth_bytes(root, write_set)
+    for step in write_set.steps if write_set.has_schema else ():
+        if isinstance(step, CreateIndex) and step.spec.kind in SEARCHED:
+            size -= max(_index_bytes(root, step.spec) - _SEARCH_BUILD_BYTES_MAX, 0)
     return size
 
 
@@ -303,7 +316,7 @@ def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
         if (number := root.key_names.ids.get(key)) is not None:
             column = columns[number]
             each = _INDEX_ENTRY_BYTES
-            if spec.kind in (VECTOR, FULLTEXT):
+            if spec.kind in SEARCHED:
                 heap = (columns.arrays.get(number) or columns.sparse).heap
                 divisor = _VECTOR_BYTES_PER_INDEX_BYTE if spec.kind == VECTOR else 2
                 each += _heap_bytes(heap.values[heap.count - 1]) // divisor

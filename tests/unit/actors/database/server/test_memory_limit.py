@@ -169,6 +169,24 @@ def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
     assert leader.machine.unhealthy() == {} and "refused_writes" not in storage(cluster)
 
 
+@pytest.mark.parametrize(
+    ("index", "used_mib", "refused"),
+    [
+        ("VECTOR INDEX FOR (n:N) ON n.i", 5, False),
+        ("FULLTEXT INDEX FOR (n:N) ON EACH [n.i]", 5, False),
+        ("VECTOR INDEX FOR (n:N) ON n.i", 10, True),
+        ("INDEX FOR (n:N) ON (n.i)", 5, True),
+    ],
+)
+def test_a_search_index_need_not_fit_in_memory(monkeypatch, index, used_mib, refused):
+    cluster = limited_cluster()
+    for server in cluster.servers.values():
+        server.memory.used_mib = used_mib
+    cluster.pass_time(2.0)
+    monkeypatch.setattr("rayft.graph.storage.writes.growth._INDEX_ENTRY_BYTES", LIMIT)
+    assert is_refused(cluster.write(f"CREATE {index}")) == refused
+
+
 def test_a_refused_long_write_keeps_no_index_alive() -> None:
     cluster = limited_cluster()
     cluster.write("CREATE TEXT INDEX names FOR (n:N) ON (n.name)")
