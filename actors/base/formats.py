@@ -58,6 +58,7 @@ __all__ = [
     "BACKUP_MANIFESTS",
     "CHECKPOINTS",
     "COMPACT_ROOTS",
+    "COMPRESSED_OUTCOMES",
     "DATABASES",
     "DIALECT_OPTION",
     "ELEMENT_IDS",
@@ -163,6 +164,8 @@ PROPERTY_RULES = 8
 PACKED_CHUNKS = 8
 # From this format on, a schema may have element types, and be closed.
 GRAPH_TYPES = 8
+# From this format on, the head of a checkpoint has the outcomes of transactions compressed.
+COMPRESSED_OUTCOMES = 8
 
 
 def require(needed: int, in_force: int, what: str) -> None:

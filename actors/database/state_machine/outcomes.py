@@ -18,9 +18,13 @@ An evicted outcome is reported as unknown, never as "not committed".
 from __future__ import annotations
 
 import struct
+from base64 import b64decode, b64encode
+from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from itertools import chain, islice, takewhile
+
+import zstandard
 
 from rayft.actors.database.databases.scoped_keys import HASHED, owner_prefix, without_owner
 from rayft.actors.database.state_machine.log_commands import Named, TransactionId
@@ -62,6 +66,8 @@ _GATEWAY = struct.Struct("<QQQI")
 _ID = struct.Struct("<QQ")
 _NAMES = struct.Struct("<QI")
 _NAME = struct.Struct("<Q?B")
+# The prefix of the text of a compressed table. Any other text is hexadecimal.
+_COMPRESSED = "zstd:"
 
 
 @dataclass(slots=True)
@@ -78,6 +84,8 @@ class NameTable:
 
     def __init__(self) -> None:
         self._names: dict[bytes, tuple[int, bool]] = {}  # (log index, done), in log order
+        # The same keys, oldest first. Finding a dictionary's first key passes all deleted ones.
+        self._order: deque[bytes] = deque()
         self._bytes = 0
         self.forgotten_to = 0  # outcomes up to this log index may have been evicted
 
@@ -86,9 +94,10 @@ class NameTable:
         if named.name in self._names:
             return
         self._names[named.name] = (index, named.done)
+        self._order.append(named.name)
         self._bytes += len(named.name)
         while len(self._names) > NAMES_MAX or self._bytes > NAMES_BYTES_MAX:
-            self._forget(next(iter(self._names)))
+            self._forget(self._order.popleft())
 
     def _forget(self, name: bytes) -> None:
         self.forgotten_to = max(self.forgotten_to, self._names.pop(name)[0])
@@ -108,9 +117,10 @@ class NameTable:
         """Record the outcomes of a database that has moved here at a log index."""
         excess = len(self._names) + len(outcomes.keys() - self._names.keys()) - NAMES_MAX
         others = (name for name in self._names if name not in outcomes)
-        # Evict in bulk, because evicting one key per ``record`` call would take quadratic time.
+        # Make room first, so that no key of the arriving database is evicted.
         for name in list(islice(others, max(excess, 0))):
             self._forget(name)
+        self._order = deque(self._names)
         for name, done in outcomes.items():
             self.record(Named(name, done), index)
         if not is_whole:
@@ -140,6 +150,7 @@ class NameTable:
             offset += _NAME.size + length
             table._names[data[offset - length : offset]] = (index, done)
             table._bytes += length
+        table._order = deque(table._names)
         return table
 
 
@@ -242,6 +253,19 @@ class OutcomeTable:
         if offset < len(data):  # snapshots of the first version end here
             table.names = NameTable.decode(data[offset:])
         return table
+
+    def to_text(self, *, compressed: bool) -> str:
+        """Encode both tables for the JSON head of a snapshot."""
+        if compressed:
+            return _COMPRESSED + b64encode(zstandard.compress(self.encode(), 1)).decode()
+        return self.encode().hex()
+
+    @staticmethod
+    def from_text(text: str) -> OutcomeTable:
+        if text.startswith(_COMPRESSED):
+            data = b64decode(text.removeprefix(_COMPRESSED))
+            return OutcomeTable.decode(zstandard.decompress(data))
+        return OutcomeTable.decode(bytes.fromhex(text))
 
     def _forget_gateway(self) -> None:
         gone = self._gateways.pop(min(self._gateways, key=self._age))

@@ -750,7 +750,7 @@ class Replica:
             self.applied_index,
             self.applied_term,
             self.cluster_id,
-            self.outcomes.encode().hex(),
+            self.outcomes.to_text(compressed=self.format >= formats.COMPRESSED_OUTCOMES),
             format=FORMATS[self.format],
             membership=self.membership.hex(),
             functions={name: data.hex() for name, data in self.functions.items()},
@@ -815,7 +815,7 @@ class Replica:
         self.cluster_id = meta.cluster_id
         self.format = meta.log_format
         self.membership = bytes.fromhex(meta.membership)
-        self.outcomes = OutcomeTable.decode(bytes.fromhex(meta.outcomes))
+        self.outcomes = OutcomeTable.from_text(meta.outcomes)
         self.functions = {name: bytes.fromhex(data) for name, data in meta.functions.items()}
         self.users = Users.of(meta.users, meta.roles)
         self.archived = LogArchived(*meta.archived)

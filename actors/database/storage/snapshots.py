@@ -65,7 +65,7 @@ class SnapshotMeta:
     index: int
     term: int
     cluster_id: str
-    outcomes: str  # rayft.actors.database.state_machine.outcomes.OutcomeTable, hexadecimal
+    outcomes: str  # ``OutcomeTable.to_text`` (``state_machine/outcomes.py``)
     format: int = FORMATS[3]
     # actors.raft.membership.Membership as of ``index``, hexadecimal; "" if no entry held one yet.
     membership: str = ""

@@ -9,7 +9,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rayft.actors.database.state_machine import outcomes
-from rayft.actors.database.state_machine.log_commands import TransactionId
+from rayft.actors.database.state_machine.log_commands import Named, TransactionId
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
 
 FORGOTTEN = False
@@ -185,3 +185,24 @@ def test_an_entry_with_many_leaves_what_they_leave_one_by_one() -> None:
         for transaction in batch:
             singly.record([transaction], index)
         assert together.encode() == singly.encode()
+
+
+@pytest.mark.parametrize("compressed", [False, True])
+def test_the_oldest_key_is_evicted_also_after_a_restart_and_a_move(monkeypatch, compressed):
+    monkeypatch.setattr(outcomes, "NAMES_MAX", 100)
+    table, keys = OutcomeTable(), [b"key %d" % number for number in range(104)]
+    for index, key in enumerate(keys[:100], 1):
+        table.names.record(Named(key, True), index)
+    text = table.to_text(compressed=compressed)
+    assert len(text) < len(table.encode()) if compressed else text == table.encode().hex()
+    names = OutcomeTable.from_text(text).names
+
+    def evicted(count):
+        return [number for number in range(count) if names.find(keys[number]) is None]
+
+    names.record(Named(keys[100], True), 101)
+    names.take({keys[1]: True, keys[101]: True}, 102, is_whole=True)
+    assert evicted(102) == [0, 2]
+    names.record(Named(keys[102], True), 103)
+    names.record(Named(keys[103], True), 104)
+    assert evicted(104) == [0, 1, 2, 3]
