@@ -49,6 +49,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
     names_in,
 )
+from rayft.graph.storage.writes.index_upkeep import FILL_ROWS_MAX
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -76,9 +77,9 @@ _INDEX_ENTRY_BYTES = 64
 # The ratio of a vector's size to that of its index entry. Each dimension counts as 8 bytes
 # including the log, and is quantized to one or two bits in the index.
 _VECTOR_BYTES_PER_INDEX_BYTE = 32
-# The memory that building a vector or full-text index is charged at most. Its segments move to
+# The memory charged for building a large vector or full-text index. Its segments move to
 # files whenever they reach half of this (``stored/searches.py``), and it pauses if memory is short.
-_SEARCH_BUILD_BYTES_MAX = 64 * 2**20
+_SEARCH_BUILD_BYTES = 64 * 2**20
 _SAMPLE_ROWS = 256
 
 
@@ -100,7 +101,9 @@ def memory_growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     size = growth_bytes(root, write_set)
     for step in write_set.steps if write_set.has_schema else ():
         if isinstance(step, CreateIndex) and step.spec.kind in SEARCHED:
-            size -= max(_index_bytes(root, step.spec) - _SEARCH_BUILD_BYTES_MAX, 0)
+            # An index of few entries is built at once and cannot pause, however long its texts are.
+            held = max(_index_bytes(root, step.spec, FILL_ROWS_MAX), _SEARCH_BUILD_BYTES)
+            size -= max(_index_bytes(root, step.spec) - held, 0)
     return size
 
 
@@ -296,7 +299,9 @@ def _column_bytes(vector: Vector) -> int:
     return size * rows // max(len(sample), 1)
 
 
-def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
+def _index_bytes(
+    root: RootState, spec: IndexSpec | ConstraintSpec, rows_max: int = sys.maxsize
+) -> int:
     has_entries = spec.properties and spec.kind not in (EXISTS, TYPE, DECLARED)
     if not has_entries or spec.resolved_name() in root.schema.indexes:
         return 1
@@ -320,5 +325,5 @@ def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
                 heap = (columns.arrays.get(number) or columns.sparse).heap
                 divisor = _VECTOR_BYTES_PER_INDEX_BYTE if spec.kind == VECTOR else 2
                 each += _heap_bytes(heap.values[heap.count - 1]) // divisor
-            size += each * min(count, column.count)
+            size += each * min(count, column.count, rows_max)
     return size

@@ -170,20 +170,22 @@ def test_what_frees_memory_works_when_it_is_full_and_then_writes_do() -> None:
 
 
 @pytest.mark.parametrize(
-    ("index", "used_mib", "refused"),
+    ("index", "used_mib", "at_once", "refused"),
     [
-        ("VECTOR INDEX FOR (n:N) ON n.i", 5, False),
-        ("FULLTEXT INDEX FOR (n:N) ON EACH [n.i]", 5, False),
-        ("VECTOR INDEX FOR (n:N) ON n.i", 10, True),
-        ("INDEX FOR (n:N) ON (n.i)", 5, True),
+        ("VECTOR INDEX FOR (n:N) ON n.i", 5, 2, False),
+        ("FULLTEXT INDEX FOR (n:N) ON EACH [n.i]", 5, 2, False),
+        ("FULLTEXT INDEX FOR (n:N) ON EACH [n.i]", 5, 10, True),
+        ("VECTOR INDEX FOR (n:N) ON n.i", 10, 2, True),
+        ("INDEX FOR (n:N) ON (n.i)", 5, 2, True),
     ],
 )
-def test_a_search_index_need_not_fit_in_memory(monkeypatch, index, used_mib, refused):
+def test_a_search_index_need_not_fit_in_memory(monkeypatch, index, used_mib, at_once, refused):
     cluster = limited_cluster()
     for server in cluster.servers.values():
         server.memory.used_mib = used_mib
     cluster.pass_time(2.0)
-    monkeypatch.setattr("rayft.graph.storage.writes.growth._INDEX_ENTRY_BYTES", LIMIT)
+    monkeypatch.setattr("rayft.graph.storage.writes.growth._INDEX_ENTRY_BYTES", LIMIT // 5)
+    monkeypatch.setattr("rayft.graph.storage.writes.growth.FILL_ROWS_MAX", at_once)
     assert is_refused(cluster.write(f"CREATE {index}")) == refused
 
 
