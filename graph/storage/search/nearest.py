@@ -212,7 +212,7 @@ class _TopHitsSearch:
         order = np.argsort(bounds)
         bounds = bounds[order]
         start, size = 0, self._count + self._spare_rows
-        while start < (stop := min(start + size, np.count_nonzero(bounds <= self._reach))):
+        while start < (stop := min(start + size, int((bounds <= self._reach).sum()))):
             rows = order[start:stop]
             rows = rows[ids[rows].argsort()]
             self._score(ids[rows], checksums[rows])
