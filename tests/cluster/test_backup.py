@@ -309,7 +309,6 @@ def test_the_leader_dies_half_way(saved: Saved, cluster: Cluster) -> None:
     assert digests(cluster, saved.folder) == [saved.head.digest] * 3
 
 
-@pytest.mark.slow
 def test_one_at_a_time_and_who_gives_up_makes_room(saved: Saved, cluster: Cluster) -> None:
     class Interrupted(Exception):
         pass
