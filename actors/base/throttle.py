@@ -7,7 +7,7 @@ from collections.abc import Callable
 __all__ = ["Throttle"]
 
 # After each step, the thread sleeps ``PAUSE`` times as long as the step took, up to
-# ``PAUSE_SECONDS_MAX``. The work then takes four times as long, but hardly slows queries.
+# ``PAUSE_SECONDS_MAX``. The work then takes four times as long, and leaves time for queries.
 PAUSE = 3.0
 PAUSE_SECONDS_MAX = 0.5
 # Shorter steps are added up until they reach this duration.

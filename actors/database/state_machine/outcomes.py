@@ -66,7 +66,7 @@ _GATEWAY = struct.Struct("<QQQI")
 _ID = struct.Struct("<QQ")
 _NAMES = struct.Struct("<QI")
 _NAME = struct.Struct("<Q?B")
-# The prefix of the text of a compressed table. Any other text is hexadecimal.
+# In a snapshot, this prefix marks a compressed table. A table without it is hexadecimal.
 _COMPRESSED = "zstd:"
 
 
@@ -84,7 +84,8 @@ class NameTable:
 
     def __init__(self) -> None:
         self._names: dict[bytes, tuple[int, bool]] = {}  # (log index, done), in log order
-        # The same keys, oldest first. Finding a dictionary's first key passes all deleted ones.
+        # The eviction queue: the same keys, oldest first. The dictionary has this order, too, but
+        # finding its first key means scanning the slots of all deleted keys.
         self._order: deque[bytes] = deque()
         self._bytes = 0
         self.forgotten_to = 0  # outcomes up to this log index may have been evicted
