@@ -11,6 +11,7 @@ that is no Ray worker: a stale file must not cost somebody else's process its li
 from __future__ import annotations
 
 import asyncio
+import atexit
 import json
 import os
 import random
@@ -22,6 +23,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass
 from importlib.util import find_spec
 from pathlib import Path
@@ -157,15 +159,34 @@ def kill_server(directory: Path, server_id: int) -> int | None:
 
 # Below the range from which the kernel takes ports for outgoing connections.
 PORTS = range(20000, 32000)
+PORTS_PER_BLOCK = 16
 
 
 def free_ports(count: int = SERVERS, among: range = PORTS) -> int:
-    """The first of ``count`` consecutive ports that are free on 127.0.0.1."""
-    for _ in range(200):
-        first = random.randrange(among.start, among.stop - count)
-        if all(_is_free(first + position) for position in range(count)):
-            return first
+    """Reserve ``count`` consecutive ports that are free on 127.0.0.1, and return the first.
+
+    A cluster binds its ports seconds later, and releases them during a restart. So no other call
+    returns them while this process lives, not even in another process. A UDP socket on the first
+    port of each block is the lock, and leaves the TCP port free.
+    """
+    firsts = [port for port in range(among.start, among.stop - count) if not port % PORTS_PER_BLOCK]
+    for first in random.sample(firsts, len(firsts)):
+        ports = range(first, first + count)
+        with ExitStack() as locks:
+            is_locked = all(_lock(port, locks) for port in ports[::PORTS_PER_BLOCK])
+            if is_locked and all(map(_is_free, ports)):
+                atexit.register(locks.pop_all().close)
+                return first
     raise ClusterError(f"found no {count} consecutive free ports in {among}")
+
+
+def _lock(port: int, locks: ExitStack) -> bool:
+    lock = locks.enter_context(socket.socket(type=socket.SOCK_DGRAM))
+    try:
+        lock.bind(("127.0.0.1", port))
+    except OSError:
+        return False
+    return True
 
 
 def _is_free(port: int) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import json
 import math
 import os
+import socket
 import sys
 from collections.abc import Callable, Coroutine
 from pathlib import Path
@@ -477,3 +478,10 @@ def test_load_refuses_nonsense(arguments: list[str]) -> None:
     with pytest.raises(SystemExit) as caught:
         load.parse(arguments)
     assert caught.value.code == 2
+
+
+def test_a_reserved_port_is_not_given_out_again_before_anybody_listens() -> None:
+    first = local_cluster.free_ports(20)
+    with pytest.raises(local_cluster.ClusterError, match="found no 3 consecutive free ports"):
+        local_cluster.free_ports(3, range(first, first + 22))
+    socket.create_server(("127.0.0.1", first)).close()
