@@ -46,6 +46,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 import zstandard
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import (
@@ -156,7 +157,7 @@ def _framed(tag: _Tag, raw: bytes, *, goes_on: bool) -> bytes:
     stored = packed if small else raw
     flags = (_ZSTANDARD if small else 0) | (_GOES_ON if goes_on else 0)
     head = _SECTION.pack(tag, flags, len(raw), len(stored))
-    return head + _CHECKSUM.pack(zlib.crc32(stored, zlib.crc32(head))) + stored
+    return head + _CHECKSUM.pack(crc32(stored, crc32(head))) + stored
 
 
 def _version(root: Root) -> int:
@@ -402,7 +403,7 @@ def _read_frame(source: _PieceReader, number: int) -> tuple[_Tag, bool, bytes]:
     if max(raw_length, stored_length) > _FRAME_BYTES_MAX:
         raise CorruptionError(f"snapshot {place}: {raw_length} bytes exceed the maximum frame size")
     stored = source.take(stored_length, place)
-    if zlib.crc32(stored, zlib.crc32(head)) != checksum:
+    if crc32(stored, crc32(head)) != checksum:
         raise CorruptionError(f"snapshot {place} (tag {tag}): its checksum does not match")
     if tag not in _Tag.__members__.values():
         raise CorruptionError(f"snapshot {place}: unknown tag {tag}; is it of a newer version?")

@@ -23,7 +23,6 @@ column.
 from __future__ import annotations
 
 import struct
-import zlib
 from collections.abc import Callable, Sequence
 from functools import lru_cache
 from itertools import pairwise
@@ -31,6 +30,7 @@ from typing import Any
 
 import numpy as np
 import numpy.typing as npt
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
@@ -210,7 +210,7 @@ def encode(write_set: WriteSet, *, matrices: bool = False) -> bytes:
         out += data
     if writer is not None and matrix_bytes:
         return writer.joined(out)
-    out += _U32.pack(zlib.crc32(out))
+    out += _U32.pack(crc32(out))
     return bytes(out)
 
 
@@ -378,7 +378,7 @@ class _MatrixWriter:
         pieces.append(view[start:])
         checksum = 0
         for piece in filter(len, pieces):
-            checksum = zlib.crc32(piece, checksum)
+            checksum = crc32(piece, checksum)
         return b"".join([*pieces, _U32.pack(checksum)])
 
 
@@ -459,7 +459,7 @@ def decode(data: bytes) -> WriteSet:
             f"{MATRIX_VERSION}; upgrade it"
         )
     end = len(data) - 4
-    if _U32.unpack_from(data, end)[0] != zlib.crc32(memoryview(data)[:end]):
+    if _U32.unpack_from(data, end)[0] != crc32(memoryview(data)[:end]):
         raise CorruptionError("a write set is damaged: its checksum does not match")
     if count > WRITE_SET_OPERATIONS_MAX:
         raise CorruptionError(f"a write set of {count} operations is too large")

@@ -14,11 +14,12 @@ from __future__ import annotations
 
 import json
 import struct
-import zlib
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import fields
 from typing import Any, TypeVar
+
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import CorruptionError
 
@@ -49,13 +50,13 @@ def file_pieces(magic: bytes, head: Mapping[str, Any], stream: Iterable[bytes]) 
     """Yield a file's header, and then its sections of up to ``SECTION_BYTES_MAX`` data bytes."""
     text = json.dumps(head).encode()
     assert len(magic) == _MAGIC_BYTES and len(text) <= HEAD_BYTES_MAX
-    yield magic + _SECTION.pack(len(text), zlib.crc32(text)) + text
+    yield magic + _SECTION.pack(len(text), crc32(text)) + text
     total = 0
     for part in stream:
         for start in range(0, len(part), SECTION_BYTES_MAX):
             piece = part[start : start + SECTION_BYTES_MAX]
-            total = zlib.crc32(piece, total)
-            yield _SECTION.pack(len(piece), zlib.crc32(piece)) + piece
+            total = crc32(piece, total)
+            yield _SECTION.pack(len(piece), crc32(piece)) + piece
     yield _SECTION.pack(0, total)
 
 
@@ -84,7 +85,7 @@ class FileReader:
             raise CorruptionError("it does not have the header of this kind of file")
         length, crc = _SECTION.unpack_from(begin, _MAGIC_BYTES)
         text = self._read(start, min(length, HEAD_BYTES_MAX))
-        if len(text) < length or zlib.crc32(text) != crc:
+        if len(text) < length or crc32(text) != crc:
             raise CorruptionError("its header has a wrong checksum")
         try:
             fields = json.loads(text)
@@ -113,9 +114,9 @@ class FileReader:
                 return
             data = self._read(offset, min(length, SECTION_BYTES_MAX))
             offset += length
-            if len(data) < length or zlib.crc32(data) != crc:
+            if len(data) < length or crc32(data) != crc:
                 raise CorruptionError(f"the section before byte {offset} has a wrong checksum")
-            total = zlib.crc32(data, total)
+            total = crc32(data, total)
             yield data
 
 

@@ -21,9 +21,10 @@ before the log does. After a compaction and at the close, it also learns where t
 
 from __future__ import annotations
 
-import zlib
 from collections.abc import Sequence
 from contextlib import suppress
+
+from zlib_ng.zlib_ng import crc32
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, DiskFailure
 from rayft.actors.database.storage.disk import AppendFile, Disk
@@ -247,7 +248,7 @@ class WriteAheadLog:
         assert self._file is not None
         assert len(body) <= FRAME_BYTES_MAX
         self._number += 1
-        self._crc = zlib.crc32(body, self._crc)
+        self._crc = crc32(body, self._crc)
         header = Header(len(body), self._number, self._unsynced, self._crc).encode()
         self._unsynced += 1
         for piece in (header + body,) if len(body) < _COPIED_BYTES_MAX else (header, body):

@@ -23,9 +23,10 @@ The *spare* is a small file beside the segments, with the state that no other se
 from __future__ import annotations
 
 import struct
-import zlib
 from enum import IntEnum
 from typing import NamedTuple
+
+from zlib_ng.zlib_ng import crc32
 
 from rayft.actors.raft.ready import HardState, LogEnd
 
@@ -185,4 +186,4 @@ def may_look_torn(body: bytes, end: int) -> bool:
 
 
 def _with_crc(data: bytes) -> bytes:
-    return data + _CRC.pack(zlib.crc32(data))
+    return data + _CRC.pack(crc32(data))

@@ -18,9 +18,10 @@ are lost that the server may have acknowledged. It then gets
 from __future__ import annotations
 
 import struct
-import zlib
 from contextlib import suppress
 from dataclasses import dataclass, field
+
+from zlib_ng.zlib_ng import crc32
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused
 from rayft.actors.database.storage.disk import Disk
@@ -175,7 +176,7 @@ class StoredLog:
             header = Header.at(data, offset)
             if header is not None and header.number == self.number + 1:
                 body = data[offset + HEADER_BYTES : offset + HEADER_BYTES + header.length]
-                if len(body) == header.length and zlib.crc32(body, self.crc) == header.crc:
+                if len(body) == header.length and crc32(body, self.crc) == header.crc:
                     self.number, self.crc = header.number, header.crc
                     self._read_records(body)
                     offset += HEADER_BYTES + header.length

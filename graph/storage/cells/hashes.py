@@ -10,13 +10,13 @@ stored pages, and all strings added since. So a heap with few strings has no run
 
 from __future__ import annotations
 
-import zlib
 from bisect import bisect_left
 from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.storage.base.blocks import Block, Extent
 from rayft.graph.storage.base.layers import Layers
@@ -33,13 +33,13 @@ _FEW_STRINGS = 16
 
 
 def _hash(text: str) -> int:
-    return zlib.crc32(text.encode("utf-8", "surrogatepass"))
+    return crc32(text.encode("utf-8", "surrogatepass"))
 
 
 def _hashes(texts: Sequence[str]) -> Entries:
     """Return each string's hash in the upper 32 bits, which is a lower bound of its entry."""
     try:
-        hashes = np.fromiter(map(zlib.crc32, map(str.encode, texts)), np.uint64, len(texts))
+        hashes = np.fromiter(map(crc32, map(str.encode, texts)), np.uint64, len(texts))
     except UnicodeEncodeError:
         hashes = np.fromiter(map(_hash, texts), np.uint64, len(texts))
     return hashes << np.uint64(32)

@@ -22,10 +22,10 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain, count, islice, pairwise
 from typing import Any, Final, NamedTuple, TypeVar
-from zlib import crc32
 
 import numpy as np
 import numpy.typing as npt
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Block

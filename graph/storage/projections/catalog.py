@@ -8,11 +8,12 @@ applies a change therefore only stores the bytes, however large the projection i
 from __future__ import annotations
 
 import struct
-import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
+
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import ConflictError, CorruptionError, ErrorText, LimitError
 
@@ -107,7 +108,7 @@ class StoredProjection:
         """A CRC-32 of all parts, for the digest of the root."""
         checksum = 0
         for name, data in self.parts.items():
-            checksum = zlib.crc32(data, zlib.crc32(name.encode("utf-8", "surrogatepass"), checksum))
+            checksum = crc32(data, crc32(name.encode("utf-8", "surrogatepass"), checksum))
         return checksum
 
 

@@ -13,13 +13,13 @@ represent any write set.
 from __future__ import annotations
 
 import struct
-import zlib
 from dataclasses import fields
 from operator import attrgetter
 from typing import Any
 
 from msgspec import DecodeError, structs
 from msgspec.msgpack import Decoder, Encoder, Ext
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.value_codec import read_value, write_value
@@ -69,7 +69,7 @@ def pack(write_set: WriteSet) -> bytes | None:
         data = _MAGIC + _ENCODER.encode((changes, write_set.triggers))
     except (TypeError, UnicodeEncodeError):  # a subclass of str, or half of a surrogate pair
         return None
-    return data + _CHECKSUM.pack(zlib.crc32(data)) if len(data) <= _BYTES_MAX else None
+    return data + _CHECKSUM.pack(crc32(data)) if len(data) <= _BYTES_MAX else None
 
 
 def is_packed(data: bytes) -> bool:
@@ -79,7 +79,7 @@ def is_packed(data: bytes) -> bool:
 def unpack(data: bytes) -> tuple[list[Any], tuple[TriggerChange, ...]]:
     """Decode the packed form into steps and changes of triggers. Raises ``CorruptionError``."""
     end = -_CHECKSUM.size
-    if data[end:] != _CHECKSUM.pack(zlib.crc32(data[:end])):
+    if data[end:] != _CHECKSUM.pack(crc32(data[:end])):
         raise CorruptionError("a write set is damaged: its checksum does not match")
     try:
         return _DECODER.decode(data[len(_MAGIC) : end])

@@ -13,9 +13,9 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from itertools import repeat
 from typing import NamedTuple
-from zlib import crc32
 
 import numpy as np
+from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.cypher.operators.base import concat_chunks, pages
 from rayft.graph.cypher.operators.sort_keys import SortItems, permutation, sorting_bytes

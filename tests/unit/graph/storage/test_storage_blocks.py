@@ -567,7 +567,7 @@ def test_a_directory_with_any_byte_changed_opens_or_is_called_corrupt() -> None:
 
 
 def test_strings_with_one_hash_keep_their_own_numbers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(hashes.zlib, "crc32", lambda data: len(data))
+    monkeypatch.setattr(hashes, "crc32", lambda data: len(data))
     monkeypatch.setattr(heaps, "BLOCK_ENTRIES", 50)
     store = BlockStore()
     root = store.reopened(people(400))
