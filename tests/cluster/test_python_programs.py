@@ -52,8 +52,9 @@ def users_ray(place: Installed) -> str:
     ray = [str(place.python), "-m", "ray.scripts.scripts"]
     assert place.run_program([*ray, "get-auth-token", "--generate"]).wait() == 0
     port = f"--port={address.rpartition(':')[2]}"
-    lean = "--include-dashboard=false"
-    cluster = place.run_program([*ray, "start", "--head", "--block", "--num-cpus=2", port, lean])
+    flags = ["--head", "--block", "--num-cpus=2", port, "--include-dashboard=false"]
+    flags += ["--min-worker-port=0", "--max-worker-port=0"]  # other tests reserve the default ones
+    cluster = place.run_program([*ray, "start", *flags])
     cluster.wait_for("Ray runtime started")
     return address
 
