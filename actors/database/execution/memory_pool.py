@@ -89,6 +89,9 @@ _PROGRAM_GROWTH_BYTES = 32 * _MIB
 # Freed pages are also kept for this time after a large query, since the next one would fault them
 # in again.
 _QUERIED_SECONDS = 1.0
+# A write passes through about this many buffers of its own size, and the next write reuses them. So
+# while memory is ample, a program keeps this multiple of the bytes logged since the last sweep.
+_BUFFERS_PER_LOG_BYTE = 12
 # The estimated memory of one uncommitted change to an entity.
 _STEP_BYTES = 512
 # A transaction that is below both this size and this age is not closed to free memory.
@@ -433,12 +436,12 @@ class MemoryPool:
         rest_times = _REST_TIMES_WHEN_SHORT if is_short else _REST_TIMES
         self._collect.due |= self._suspects_garbage(resident, is_short)
         self._collect.run(rest_times)
-        is_written = log_bytes != self._swept_log_bytes
+        written_bytes = log_bytes - self._swept_log_bytes
         if self.has_program:
-            self._trim.due = is_short or self._has_pages_to_return(resident, is_written)
+            self._trim.due = is_short or self._has_pages_to_return(resident, written_bytes)
             rest_times = min(rest_times, _REST_TIMES_IN_PROGRAM)
         else:
-            is_idle = not is_written and not self._loans
+            is_idle = not written_bytes and not self._loans
             self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
@@ -449,12 +452,16 @@ class MemoryPool:
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
 
-    def _has_pages_to_return(self, resident: int, is_written: bool) -> bool:
-        """In embedded mode, whether many pages may be free that no query is about to reuse."""
+    def _has_pages_to_return(self, resident: int, written_bytes: int) -> bool:
+        """In embedded mode, whether many pages may be free that nothing is about to reuse."""
         self._least_bytes = min(self._least_bytes, resident)
         is_queried = bool(self._loans) or self._clock() - self._measured_at < _QUERIED_SECONDS
-        has_grown = resident > self._least_bytes + _PROGRAM_GROWTH_BYTES
-        return self._has_freed or (has_grown and (is_written or not is_queried))
+        grown_bytes = resident - self._least_bytes
+        is_ample = resident < _AMPLE_PART * self.limit_bytes
+        if is_ample and grown_bytes < _BUFFERS_PER_LOG_BYTE * written_bytes:
+            return False
+        has_grown = grown_bytes > _PROGRAM_GROWTH_BYTES
+        return self._has_freed or (has_grown and (written_bytes > 0 or not is_queried))
 
     def _suspects_garbage(self, resident: int, is_short: bool) -> bool:
         """Whether cycles of references, or Python's lists of free objects, may hold much memory."""

@@ -311,6 +311,25 @@ def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib
     assert memory.freed_mib == kept_mib
 
 
+@pytest.mark.parametrize(
+    ("written_bytes", "freed_mib", "kept_mib"), [(MIB, 2, 2), (1_000, 2, 0), (MIB, 5, 0)]
+)
+def test_a_program_keeps_the_buffers_of_a_load_while_memory_is_ample(
+    written_bytes: int, freed_mib: int, kept_mib: int
+) -> None:
+    cluster = limited_cluster()
+    memory, pool = cluster.leader().memory, cluster.leader().machine.executor.memory
+    memory.has_program = True
+    cluster.pass_time(2.0)
+    memory.freed_mib = freed_mib
+    pool.log_bytes += written_bytes
+    pool.note_freed()
+    pool.sweep(pool.measured.index)
+    assert memory.freed_mib == kept_mib
+    cluster.pass_time(2.0)
+    assert memory.freed_mib == 0
+
+
 @pytest.mark.parametrize(("freed_mib", "kept_mib"), [(2, 2), (5, 0)])
 def test_freed_pages_stay_during_work_while_memory_is_ample(freed_mib: int, kept_mib: int) -> None:
     cluster = limited_cluster()
