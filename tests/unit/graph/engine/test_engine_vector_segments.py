@@ -337,6 +337,12 @@ def test_bounds_on_cosines_rarely_fail(monkeypatch):
     assert np.array_equal(bit_codes.coarse_cosines(codes, codes[:, 0], 2.5), coarse)
 
 
+@pytest.mark.parametrize("rows", [1, 13_000, 17_000])  # 12, 4 and 3 words are counted at a time
+def test_opposite_codes_do_not_overflow_the_count_of_bits(rows):
+    codes = np.zeros((12, rows), np.uint64)
+    assert np.allclose(bit_codes.coarse_cosines(codes, ~codes[:, 0], 2.5), -1)
+
+
 def test_codes_change_only_with_the_version_of_stored_segments():
     directions, _ = bit_codes.rotated_directions(np.arange(100, dtype=np.float32)[np.newaxis])
     digest = hashlib.sha256(bit_codes.codes_of(directions).tobytes()).hexdigest()[:12]
