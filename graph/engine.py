@@ -44,6 +44,7 @@ from rayft.graph.lazy_mapping import LazyMapping
 from rayft.graph.library.apoc.periodic import StatementReader, Unfolded, has_periodic_call, unfold
 from rayft.graph.library.procedures.load_csv import NO_FILES
 from rayft.graph.library.procedures.show import procedure_name, show_query
+from rayft.graph.library.procedures.vector_procedures import VECTOR_SEARCHES
 from rayft.graph.result import Result
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.storage.store import Root
@@ -87,8 +88,13 @@ class Engine:
         # User-defined scalar functions, keyed by lower-case name.
         self.user_functions: Functions = dict(functions or {})
         self._given = dict(procedures or {}), load
-        self._procedures = LazyMapping(lambda: self._library[0])
-        self._signatures = LazyMapping(lambda: self._library[1])
+        # Vector searches only read the graph, and need not wait for the import of the library.
+        self._searches = {n: p for n, p in VECTOR_SEARCHES.items() if n not in (procedures or ())}
+        signatures = {
+            n: ProcedureSignature(n, p.inputs, p.outputs) for n, p in self._searches.items()
+        }
+        self._procedures = LazyMapping(lambda: self._library[0], self._searches)
+        self._signatures = LazyMapping(lambda: self._library[1], signatures)
         # A user function keeps working if a later release adds a built-in of the same name. In that
         # case syntax trees spell the user function's name in upper case, so that nothing mistakes
         # it for the built-in.
@@ -144,14 +150,17 @@ class Engine:
     def planned_read(self, text: str, root: Root) -> tuple[Prepared, Executable] | None:
         """Return a cached read statement and its plan, or None if either is not cached.
 
-        Also returns None if the statement calls a procedure or a library function. This method only
-        looks into the caches: it takes no lock, and parses and plans nothing.
+        Also returns None if the statement calls a library function, or a procedure other than a
+        vector search. This method only looks into the caches: it takes no lock, and parses and
+        plans nothing.
         """
         found = self._texts.get(text)
         if found is None or found.kind != "read" or found.mode is not Mode.RUN:
             return None
-        shape = found.shape
-        plan = None if shape.analysed.calls or shape.analysed.functions else shape.planned(root)
+        analysed = found.shape.analysed
+        if analysed.functions or (analysed.calls and analysed.calls.difference(self._searches)):
+            return None
+        plan = found.shape.planned(root)
         return None if plan is None else (found, plan)
 
     def _forget(self) -> str:

@@ -1,6 +1,6 @@
 """All procedures that a statement can call: APOC, algorithms, search, and those behind SHOW.
 
-An engine imports this module for the first statement that needs one of them.
+An engine imports this module for the first statement that needs more than a vector search.
 """
 
 from __future__ import annotations

@@ -48,6 +48,9 @@ def test_it_is_a_good_guest(tmp_path: Path) -> None:
         db = rayft.open("graph")
         db.query("UNWIND range(1, 50000) AS i CREATE (:N {i: i, text: toString(i)})")
         db.query("MATCH (n:N) WHERE size(n.text) > 1 RETURN sum(n.i)").all()
+        options = "{indexConfig: {`vector.dimensions`: 1}}"
+        db.query(f"CREATE VECTOR INDEX near FOR (n:V) ON n.v OPTIONS {options}")
+        db.query("CALL db.index.vector.queryNodes('near', 1, [1.0]) YIELD node RETURN node").all()
         assert state() == before and open is builtin
         process = psutil.Process()
         assert not process.children()

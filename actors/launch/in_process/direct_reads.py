@@ -38,7 +38,9 @@ from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters, encode_records
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
+from rayft.graph.library.procedures.vector_procedures import VECTOR_SEARCHES
 from rayft.graph.result import Result
+from rayft.graph.rights import Right
 
 __all__ = ["DIALECT", "DirectReads", "DirectResult"]
 
@@ -156,7 +158,8 @@ class DirectReads:
         context = read.context.limited(
             deadline_s=began + seconds,
             memory=self._executor.memory,
-            authorize=_refuse_call,
+            authorize=_allow_only_searches,
+            before_long_step=_decline_search if read.prepared.shape.analysed.calls else None,
             temporary_files=None,
         )
         work = context.new_transaction(read.view.root)
@@ -184,9 +187,15 @@ class DirectReads:
         )
 
 
-def _refuse_call(*_: object) -> NoReturn:
-    """Abort a direct read before it opens a file or calls code.
+def _allow_only_searches(_: Right, name: str, /) -> None:
+    """Abort a direct read before it opens a file, or calls anything but a vector search.
 
     A declined read is repeated over Bolt, so it must have no side effects.
     """
-    raise RayftError("A read that bypasses the server loop cannot open files or call user code.")
+    if name not in VECTOR_SEARCHES:
+        raise RayftError("A direct read cannot open files or call user code.")
+
+
+def _decline_search() -> NoReturn:
+    """Abort a direct search before a step that ignores its deadline, such as an index repair."""
+    raise RayftError("A direct read cannot wait for an index, or repair one.")

@@ -272,7 +272,7 @@ class _Analysis(SubqueryAnalysis):
         if isinstance(clause, CallSubquery):
             return any(self._updates(each) for part in clause.query.parts for each in part.clauses)
         if isinstance(clause, CallProcedure):
-            signature = (self.procedures or {}).get(clause.name)
+            signature = None if self.procedures is None else self.procedures.get(clause.name)
             return signature is not None and signature.writes
         return isinstance(clause, UPDATING)
 

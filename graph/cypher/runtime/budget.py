@@ -129,6 +129,8 @@ class QueryLimits(Struct, eq=False, frozen=True):
     owner: object = None
     # Called with the number of rows before an uninterruptible step. It may raise ``LimitError``.
     before_rows: Callable[[int], None] | None = None
+    # Called before a wait, or before work of unknown length. It may raise, to abandon the run.
+    before_long_step: Callable[[], None] | None = None
     # Returns the user and database for ``owner``. Only a few procedures need them.
     caller: Callable[[Any], StatementCaller] | None = None
     # What the user may see and change of the graph (``graph/restricted``); None: everything.
@@ -157,6 +159,7 @@ class Budget:
     __slots__ = (
         "__weakref__",
         "_authorize",
+        "_before_long_step",
         "_before_rows",
         "_caller",
         "_cancelled",
@@ -191,6 +194,7 @@ class Budget:
         self._deadline = limits.deadline_s or 0.0
         self._cancelled = limits.cancelled
         self._before_rows = limits.before_rows
+        self._before_long_step = limits.before_long_step
         self._max = limits.memory_bytes_max
         self._memory = limits.memory
         self._owner = limits.owner
@@ -291,8 +295,10 @@ class Budget:
     def before_long_step(self) -> None:
         """A hook called before a wait, or before work of unknown length.
 
-        It does nothing here. In generated code, it abandons the run.
+        It calls the hook of the limits, if there is one. In generated code, it abandons the run.
         """
+        if self._before_long_step is not None:
+            self._before_long_step()
 
     def _report(self) -> None:
         self._reported = self.used_bytes

@@ -14,6 +14,7 @@ from rayft.graph.cypher.parser.clauses.vector_writes import VECTOR_WRITES
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, SchemaError
 from rayft.graph.storage.index.bit_codes import Floats
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR
 from rayft.graph.storage.search.nearest import nearest
@@ -24,6 +25,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 __all__ = [
     "SEARCH_PROCEDURES",
     "VECTOR_PROCEDURES",
+    "VECTOR_SEARCHES",
     "call_failed",
     "hits_chunk",
     "query_vectors",
@@ -57,10 +59,14 @@ def searched_index(call: Call, procedure: str, name: Any, kind: str, entity: str
             f"The '{name}' index is an index on {index.info.entity.upper()}, so it cannot be "
             f"queried for {'nodes' if entity == NODE else 'relationships'}.",
         )
+    _wait_until_filled(index, call)
+    return index
+
+
+def _wait_until_filled(index: Index, call: Call) -> None:
     if not index.filled.is_set():
         call.budget.before_long_step()
     index.wait(call.budget.check)
-    return index
 
 
 def hits_chunk(entity: str, ids: IntArray, scores: npt.NDArray[Any]) -> Chunk:
@@ -134,13 +140,10 @@ def _write(name: str, arguments: tuple[str, ...]) -> Procedure:
     return Procedure(name, inputs, (), run=lambda root, values: (), description=text)
 
 
+_QUERIES: Procedures = {each.name: each for each in (_query(NODE), _query(RELATIONSHIP))}
 VECTOR_PROCEDURES: Procedures = {
-    procedure.name: procedure
-    for procedure in (
-        _query(NODE),
-        _query(RELATIONSHIP),
-        *[_write(name, arguments) for name, arguments in VECTOR_WRITES.items()],
-    )
+    **_QUERIES,
+    **{name: _write(name, arguments) for name, arguments in VECTOR_WRITES.items()},
 }
 
 
@@ -211,7 +214,7 @@ def _search(entity: str, name: str) -> Procedure:
         if query is None or not count:
             return [hits_chunk(entity, np.empty(0, np.int64), np.empty(0, np.float32))]
         vector = search_vector(index, query)
-        index.wait(call.budget.check)
+        _wait_until_filled(index, call)
         root = call.root
         read = root.node_property if entity == NODE else root.relationship_property
 
@@ -242,3 +245,5 @@ SEARCH_PROCEDURES: Procedures = {
     SEARCH_NODES: _search(NODE, SEARCH_NODES),
     SEARCH_RELATIONSHIPS: _search(RELATIONSHIP, SEARCH_RELATIONSHIPS),
 }
+# The procedures of this module that search an index. They have no side effects.
+VECTOR_SEARCHES: Procedures = {**_QUERIES, **SEARCH_PROCEDURES}

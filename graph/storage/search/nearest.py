@@ -123,6 +123,10 @@ class _TopHitsSearch:
         if self._budget is not None:
             self._budget.check()
 
+    def _before_long_step(self) -> None:
+        if self._budget is not None:
+            self._budget.before_long_step()
+
     @property
     def _reach(self) -> float:
         """The distance beyond which a vector cannot become a hit any more."""
@@ -145,13 +149,13 @@ class _TopHitsSearch:
         return ids, (1 / (1 + distances.astype(np.float32))).astype(np.float32)
 
     def _search_index(self, among: IntArray | None) -> None:
-        all_parts = self._root.search_parts(self._index)
+        all_parts = self._root.search_parts(self._index, self._before_long_step)
         parts = [part for part in all_parts if segment_of(part).dimensions == len(self._vector)]
         if not parts:
             return
         size = sum([part.size for part in parts])
-        if size > _SHORT_SEARCH_ROWS_MAX and self._budget is not None:
-            self._budget.before_long_step()
+        if size > _SHORT_SEARCH_ROWS_MAX:
+            self._before_long_step()
         queried = QueriedParts(parts, self._vector, is_cosine=self._index.cosine)
         self._spare_rows = _CODED_SPARE_ROWS if queried.bodies else _PLAIN_SPARE_ROWS
         if among is None:

@@ -239,3 +239,44 @@ def test_the_request_metrics_count_a_direct_read(db, sent):
     sent.clear()
     db.query(LOOKUP, id=7).consume()
     assert not sent and runs() == before + 1
+
+
+@pytest.mark.parametrize(
+    "search",
+    [
+        "CALL db.index.vector.queryNodes('near', 2, $v) YIELD node RETURN node.id",
+        "MATCH (p:Person) SEARCH p IN (VECTOR INDEX near FOR $v LIMIT 2) RETURN p.id",
+    ],
+)
+def test_a_vector_search_needs_no_bolt_and_follows_its_index(operators, sent, search):
+    def found(vector):
+        sent.clear()
+        return [row[0] for row in operators.query(search, v=vector)]
+
+    operators.query("MATCH (p:Person) SET p.v = [1.0, p.id]")
+    operators.query("CREATE VECTOR INDEX near FOR (p:Person) ON p.v")
+    assert found([1, 0]) == found([1, 0]) == [0, 1] and not sent
+    operators.query("MATCH (p:Person {id: 0}) DETACH DELETE p")
+    assert found([1, 0]) == [1, 2] and not sent
+    operators.query("DROP INDEX near")
+    with pytest.raises(rayft.QueryError, match="near"):
+        found([1, 0])
+
+
+def test_a_vector_search_leaves_the_repair_of_its_index_to_bolt(operators, sent):
+    search = "CALL db.index.vector.queryNodes('near', 1, [1, 7]) YIELD node RETURN node.id"
+    operators.query("MATCH (p:Person) SET p.v = [1.0, p.id]")
+    operators.query("CREATE VECTOR INDEX near FOR (p:Person) ON p.v")
+    warm(operators, search)
+    databases = operators._pool.own_server().server.assembly.executor.databases
+    root = databases.named(direct_reads.DEFAULT_DATABASE).leader_view.root
+    sent.clear()
+    assert operators.query(search).single()[0] == 7 and not sent
+    for part in root.search_parts(root.schema.indexes["near"]):
+        part.segment.is_damaged = True
+    assert operators.query(search).single()[0] == 7 and sent
+
+
+def test_other_procedures_go_over_bolt(operators, sent):
+    warm(operators, "CALL db.labels()")
+    assert sent.count("CALL db.labels()") == 12
