@@ -242,7 +242,7 @@ PROMISES = {
     draws_on_the_memory_of_its_server: {"memory": None},
 }
 OTHER_FIELDS = {
-    "they choose a way": "workers before_rows chunk_rows",
+    "they choose a way": "workers before_rows before_long_step chunk_rows",
     "they hold or renew other fields": "limits owner version",
     "it only allows further values, as test_nested_properties.py shows": "nested_properties",
 }
