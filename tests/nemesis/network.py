@@ -10,6 +10,9 @@ is what makes a cut-off leader interesting.
 Nothing outside is touched: no packet is forwarded, and names, addresses and devices carry the
 number of the network. A network whose process has died without removing it is removed by the next
 one.
+
+No device of the machine itself gets an address; a local route stands in for it. Chromium, which
+other tests run at the same time, aborts its requests whenever the machine's addresses change.
 """
 
 from __future__ import annotations
@@ -65,8 +68,11 @@ class Network:
         self._by_wire: set[tuple[int, int]] = set()
         # Else a bridge takes the hardware address of a cable, and changes it when that is removed.
         _ip("link", "add", self._bridge, "address", self._card(MACHINE), "type", "bridge")
-        _ip("addr", "add", f"{self.address(MACHINE)}/24", "dev", self._bridge)
+        _disable_ipv6(self._bridge)
         _ip("link", "set", self._bridge, "up")
+        machine = self.address(MACHINE)
+        _ip("route", "add", "local", machine, "dev", self._bridge)
+        _ip("route", "add", f"{self.address(0)}/24", "dev", self._bridge, "src", machine)
         self._wire = subprocess.Popen(
             [sys.executable, "-m", "tests.nemesis.wire"],
             cwd=directory,
@@ -96,6 +102,7 @@ class Network:
         # its neighbours would look for the old one for a while.
         peer = ["peer", "name", "eth0", "address", self._card(host), "netns", there]
         _ip("link", "add", cable, "type", "veth", *peer)
+        _disable_ipv6(cable)
         _ip("link", "set", cable, "master", self._bridge, "up")
         _ip("-n", there, "addr", "add", f"{self.address(host)}/24", "dev", "eth0")
         _ip("-n", there, "link", "set", "lo", "up")
@@ -192,6 +199,13 @@ def remove_orphans() -> None:
         _ip("netns", "del", match.string)
     for subnet in {match["subnet"] for match in orphans} & _bridges():
         _ip("link", "del", f"rayft{subnet}")
+
+
+def _disable_ipv6(device: str) -> None:
+    """Prevent a device from getting a link-local address."""
+    switch = Path(f"/proc/sys/net/ipv6/conf/{device}/disable_ipv6")
+    if switch.exists():
+        switch.write_text("1")
 
 
 def _bridges() -> set[str]:

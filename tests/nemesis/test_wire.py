@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.cluster.running import eventually
-from tests.nemesis.network import Network, why_not
+from tests.nemesis.network import MACHINE, Network, why_not
 from tests.nemesis.wire import Link, Wire
 
 ECHO = """
@@ -106,6 +106,10 @@ def test_hosts_hear_one_another_until_they_are_cut_off(tmp_path: Path) -> None:
         echo = subprocess.Popen([*network.prefix(1), sys.executable, "-c", ECHO])
         try:
             _talk(network)
+            socket.create_server((network.address(MACHINE), 0)).close()
+            addresses = subprocess.check_output(["ip", "-o", "address"], text=True)
+            assert f"rayft{network.subnet}" not in addresses
+            assert f"rn{network.subnet}h" not in addresses
         finally:
             echo.kill()
             echo.wait()
