@@ -201,7 +201,7 @@ def test_hosts_that_do_not_fit() -> None:
         bootstrap.write_text(json.dumps(found))
         cluster.run("rsync", "bootstrap.yaml", f"{rig[1].address}:")
         said = rig[1].run("memgraph_ha", "start-workers", "bootstrap.yaml", status=1)
-        assert f"{rig[3].address}: failed: it is not started" in said
+        assert f"{rig[3].address}: failed: the host is not started" in said
         assert f"2 of 4 hosts are not in the cluster: {rig[3].address}, {rig[4].address}" in said
         assert [(host.disk / "rayft" / "started").exists() for host in rig.hosts[1:3]] == [
             True,
