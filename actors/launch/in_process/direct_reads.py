@@ -197,5 +197,5 @@ def _allow_only_searches(_: Right, name: str, /) -> None:
 
 
 def _decline_search() -> NoReturn:
-    """Abort a direct search before a step that ignores its deadline, such as an index repair."""
-    raise RayftError("A direct read cannot wait for an index, or repair one.")
+    """Abort a direct search before a long step, such as an index repair or a very large scan."""
+    raise RayftError("A direct read cannot take a step that may outlast its deadline.")
