@@ -25,7 +25,7 @@ from functools import cached_property, partial
 from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import analyse
-from rayft.graph.cypher.analysis.base import ProcedureSignature
+from rayft.graph.cypher.analysis.base import ProcedureSignature, signature_of
 from rayft.graph.cypher.codegen import ADAPTIVE, Policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.functions.registry import arities
@@ -88,11 +88,10 @@ class Engine:
         # User-defined scalar functions, keyed by lower-case name.
         self.user_functions: Functions = dict(functions or {})
         self._given = dict(procedures or {}), load
-        # Vector searches only read the graph, and need not wait for the import of the library.
+        # The procedure library is imported lazily, because that is slow. The built-in vector search
+        # procedures are available without it, unless a given procedure has the same name.
         self._searches = {n: p for n, p in VECTOR_SEARCHES.items() if n not in (procedures or ())}
-        signatures = {
-            n: ProcedureSignature(n, p.inputs, p.outputs) for n, p in self._searches.items()
-        }
+        signatures = {name: signature_of(name, search) for name, search in self._searches.items()}
         self._procedures = LazyMapping(lambda: self._library[0], self._searches)
         self._signatures = LazyMapping(lambda: self._library[1], signatures)
         # A user function keeps working if a later release adds a built-in of the same name. In that

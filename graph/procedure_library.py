@@ -9,7 +9,7 @@ from collections.abc import Callable, Mapping
 
 from rayft.graph.algorithms.array_procedures import ARRAY_PROCEDURES
 from rayft.graph.algorithms.procedures import algorithm_procedures
-from rayft.graph.cypher.analysis.base import ProcedureSignature
+from rayft.graph.cypher.analysis.base import ProcedureSignature, signature_of
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
 from rayft.graph.gds.procedures import gds_procedures
@@ -85,13 +85,8 @@ def procedure_library(
     }
     found = with_user_functions(found, functions, SHOW_COLUMNS["functions"])
     signatures = {
-        name: ProcedureSignature(
-            name,
-            procedure.inputs,
-            procedure.outputs,
-            procedure.writes,
-            optional=len(procedure.defaults),
-            memgraph=name in algorithms or name.startswith(_OF_MEMGRAPH),
+        name: signature_of(
+            name, procedure, memgraph=name in algorithms or name.startswith(_OF_MEMGRAPH)
         )
         for name, procedure in found.items()
     }

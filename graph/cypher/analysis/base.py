@@ -10,12 +10,13 @@ from typing import Any, Final, NoReturn
 from rayft.graph.cypher.analysis.remarks import REMARKS_MAX, Remark
 from rayft.graph.cypher.parser.did_you_mean import nearest
 from rayft.graph.cypher.parser.lexer import locate
+from rayft.graph.cypher.runtime.procedure import Procedure
 from rayft.graph.cypher.syntax import PathPattern
 from rayft.graph.cypher.syntax.gds_names import GDS, missing_gds_name
 from rayft.graph.cypher.syntax.replacements import replacement
 from rayft.graph.errors import CypherSemanticError
 
-__all__ = ["Base", "ProcedureSignature", "Scope"]
+__all__ = ["Base", "ProcedureSignature", "Scope", "signature_of"]
 
 # The maximum number of variables that one analysis may copy between scopes. Each WITH * and each
 # subquery copies all variables in scope, so a query of one megabyte could cause billions of copies.
@@ -46,6 +47,18 @@ class ProcedureSignature:
     @property
     def required(self) -> tuple[tuple[str, str], ...]:
         return self.inputs[: len(self.inputs) - self.optional]
+
+
+def signature_of(name: str, procedure: Procedure, *, memgraph: bool = False) -> ProcedureSignature:
+    """Return the signature of a procedure that statements call by ``name``."""
+    return ProcedureSignature(
+        name,
+        procedure.inputs,
+        procedure.outputs,
+        procedure.writes,
+        optional=len(procedure.defaults),
+        memgraph=memgraph,
+    )
 
 
 class Base:
