@@ -16,7 +16,12 @@ import numpy as np
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
-from rayft.graph.library.procedures.vector_procedures import hits_chunk, search_limit, search_vector
+from rayft.graph.library.procedures.vector_procedures import (
+    hits_chunk,
+    search_limit,
+    search_vector,
+    wait_until_filled,
+)
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.index.analyzers import ANALYZERS
 from rayft.graph.storage.index.entries import Index
@@ -123,7 +128,7 @@ def _hits(call: Call, source: _IndexQuery, count: int, among: IntArray | None) -
     index, query, is_plain, analyzer = source
     root, info, check = call.root, index.info, call.budget.check
     check()
-    index.wait(check)
+    wait_until_filled(index, call)
     if isinstance(index, VectorIndex):
         vector = search_vector(index, query)
         if among is None:

@@ -32,6 +32,7 @@ __all__ = [
     "search_limit",
     "search_vector",
     "searched_index",
+    "wait_until_filled",
 ]
 
 # The maximum number of neighbours in one search. Each of them has to be scored.
@@ -59,11 +60,12 @@ def searched_index(call: Call, procedure: str, name: Any, kind: str, entity: str
             f"The '{name}' index is an index on {index.info.entity.upper()}, so it cannot be "
             f"queried for {'nodes' if entity == NODE else 'relationships'}.",
         )
-    _wait_until_filled(index, call)
+    wait_until_filled(index, call)
     return index
 
 
-def _wait_until_filled(index: Index, call: Call) -> None:
+def wait_until_filled(index: Index, call: Call) -> None:
+    """Wait until an index is populated, within the statement's timeout."""
     if not index.filled.is_set():
         call.budget.before_long_step()
     index.wait(call.budget.check)
@@ -214,7 +216,7 @@ def _search(entity: str, name: str) -> Procedure:
         if query is None or not count:
             return [hits_chunk(entity, np.empty(0, np.int64), np.empty(0, np.float32))]
         vector = search_vector(index, query)
-        _wait_until_filled(index, call)
+        wait_until_filled(index, call)
         root = call.root
         read = root.node_property if entity == NODE else root.relationship_property
 
