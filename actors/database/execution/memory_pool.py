@@ -89,8 +89,9 @@ _PROGRAM_GROWTH_BYTES = 32 * _MIB
 # Freed pages are also kept for this time after a large query, since the next one would fault them
 # in again.
 _QUERIED_SECONDS = 1.0
-# A write passes through about this many buffers of its own size, and the next write reuses them. So
-# while memory is ample, a program keeps this multiple of the bytes logged since the last sweep.
+# A write is copied into about this many temporary buffers, whose memory the next write reuses. An
+# embedded database below ``_AMPLE_PART`` of its limit therefore keeps its freed pages, unless it
+# has grown by more than this factor times the bytes written to the log since the last sweep.
 _BUFFERS_PER_LOG_BYTE = 12
 # The estimated memory of one uncommitted change to an entity.
 _STEP_BYTES = 512
@@ -453,7 +454,7 @@ class MemoryPool:
             self._evict(excess - self._ending_bytes())
 
     def _has_pages_to_return(self, resident: int, written_bytes: int) -> bool:
-        """In embedded mode, whether many pages may be free that nothing is about to reuse."""
+        """Whether an embedded database should return its freed pages to the operating system."""
         self._least_bytes = min(self._least_bytes, resident)
         is_queried = bool(self._loans) or self._clock() - self._measured_at < _QUERIED_SECONDS
         grown_bytes = resident - self._least_bytes

@@ -129,7 +129,8 @@ class QueryLimits(Struct, eq=False, frozen=True):
     owner: object = None
     # Called with the number of rows before an uninterruptible step. It may raise ``LimitError``.
     before_rows: Callable[[int], None] | None = None
-    # Called before a wait, or before work of unknown length. It may raise, to abandon the run.
+    # Called before the statement blocks, or starts slow work such as an index repair. The callback
+    # may raise an exception to abort the statement.
     before_long_step: Callable[[], None] | None = None
     # Returns the user and database for ``owner``. Only a few procedures need them.
     caller: Callable[[Any], StatementCaller] | None = None

@@ -116,7 +116,8 @@ def coarse_cosines(codes: Codes, query_code: Codes, margin: float) -> Floats:
     step, differing = 1 + _BATCH_BYTES // (1 + codes[0].nbytes), np.zeros(codes.shape[1], np.uint16)
     for start in range(0, len(codes), step):
         words = codes[start : start + step] ^ query_code[start : start + step, np.newaxis]
-        # NumPy 2 gives the counts as bytes, and adds them faster if their sum is a byte, too.
+        # Sum in the narrowest type that cannot overflow. NumPy 2 returns popcounts as uint8, so a
+        # uint8 sum needs no conversion.
         sum_type = np.min_scalar_type(64 * len(words))
         differing += np.add.reduce(_count_bits(words), axis=0, dtype=sum_type)
     return _cosine_by_differing_bits(64 * len(codes), margin).take(differing, mode="clip")
