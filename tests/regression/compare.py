@@ -17,7 +17,7 @@ from typing import NamedTuple
 from tests.regression.statements import Statement, graph_script
 
 ROOT = Path(__file__).parents[2]
-RELEASES = {"0.5.0": "71248172", "0.6.0": "3904d421"}
+RELEASES = {"0.6.0": "3904d421", "0.7.0": "781a9bc9"}
 
 # All times are processor time. A release is stopped after SECONDS_MAX.
 SECONDS_MAX = 0.4
