@@ -120,12 +120,20 @@ def tick(state: State, leadership: Leadership) -> None:
     for progress in leadership.progress.values():
         transfers.expire(progress, now_ms)
     # Allow one more read round, because the rounds in flight may have been lost.
-    _start_reads(state, leadership, rounds_max=leadership.reads.rounds + 1)
-    _broadcast_heartbeats(state, leadership)
+    _start_round(state, leadership, read_rounds_max=leadership.reads.rounds + 1)
 
 
-def _broadcast_heartbeats(state: State, leadership: Leadership, lease_ms: int = 0) -> None:
+def _start_round(state: State, leadership: Leadership, read_rounds_max: int) -> None:
+    """Send a heartbeat with a new context to every follower, and let it confirm queued reads."""
+    state.context_counter += 1
+    leadership.context = state.context_counter
+    lease_ms = 0
+    if _may_start_reads(state, leadership, read_rounds_max):
+        leadership.reads.start_batch(leadership.context, state.log.commit_index)
+        _confirm_reads(state, leadership)
+        lease_ms = lease.wanted_ms(state, leadership)
     for progress in leadership.progress.values():
+        progress.round_trip.sent(leadership.context, state.now_ms)
         _send_heartbeat(state, progress, leadership.context, answer=True, lease_ms=lease_ms)
 
 
@@ -245,8 +253,13 @@ def handle_heartbeat_reply(state: State, message: HeartbeatReply) -> None:
         and state.now_ms - progress.appended_ms >= state.config.heartbeat_interval_ms
     ):
         progress.nudge = True
-    if lease.granted(leadership, progress, message):
-        own_ms = lease.relied_on_until(leadership, state.config.read_lease_ms)
+    sent_ms = progress.round_trip.answered(
+        message.context, state.now_ms, state.config.election_timeout_max_ms
+    )
+    if message.lease_ms and sent_ms is not None:
+        progress.lease_until_ms = lease.relied_on_until(sent_ms, message.lease_ms)
+        # The leader needs no promise of its own, because its lease ends when it steps down.
+        own_ms = max(leadership.lease_until_ms, progress.lease_until_ms)
         leadership.lease_until_ms = _reached(state, leadership, own_ms, _lease_until_ms)
     if message.context > progress.context_acked:
         progress.context_acked = message.context
@@ -303,25 +316,18 @@ def _is_confirmed_by(state: State, leadership: Leadership, witness: int) -> bool
     )
 
 
-def _start_reads(state: State, leadership: Leadership, rounds_max: int) -> bool:
-    """Start a heartbeat round for the queued reads, and return whether one was started.
+def _may_start_reads(state: State, leadership: Leadership, rounds_max: int) -> bool:
+    """Whether reads are queued, and a heartbeat round may begin to confirm them.
 
-    No round starts before this term's first entry is committed. Until then, the leader does not
+    None may before this term's first entry is committed. Until then, the leader does not
     know the true commit index (dissertation, 6.4, step 1).
     """
     reads = leadership.reads
-    if (
-        not reads.has_fresh
-        or reads.rounds >= rounds_max
-        or state.log.commit_index < leadership.term_start
-    ):
-        return False
-    state.context_counter += 1
-    leadership.context = state.context_counter
-    leadership.context_ms = state.now_ms
-    reads.start_batch(leadership.context, state.log.commit_index)
-    _confirm_reads(state, leadership)
-    return True
+    return (
+        reads.has_fresh
+        and reads.rounds < rounds_max
+        and state.log.commit_index >= leadership.term_start
+    )
 
 
 def _confirm_reads(state: State, leadership: Leadership) -> None:
@@ -344,8 +350,8 @@ def prepare(state: State, leadership: Leadership) -> None:
         leadership.recount = False
         advance_commit(state)
         _confirm_reads(state, leadership)
-    if leadership.reads.has_fresh and _start_reads(state, leadership, state.config.read_rounds_max):
-        _broadcast_heartbeats(state, leadership, lease.wanted_ms(state, leadership))
+    if _may_start_reads(state, leadership, state.config.read_rounds_max):
+        _start_round(state, leadership, state.config.read_rounds_max)
     slices: dict[int, tuple[Entry, ...]] = {}
     log = state.log
     lacking: list[Progress] = []

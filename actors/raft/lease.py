@@ -20,14 +20,11 @@ Two events need special care:
 
 from __future__ import annotations
 
-from rayft.actors.raft.messages import HeartbeatReply
-from rayft.actors.raft.progress import Progress
 from rayft.actors.raft.state import Leadership, State
 
 __all__ = [
     "begin_promise",
     "give_up",
-    "granted",
     "holds",
     "is_endless",
     "is_promised",
@@ -52,17 +49,9 @@ def wanted_ms(state: State, leadership: Leadership) -> int:
     return state.config.read_lease_ms
 
 
-def relied_on_until(leadership: Leadership, promised_ms: int) -> int:
-    """Until when the leader relies on a promise that was given in the newest round."""
-    return leadership.context_ms + max(promised_ms * 3 // 4 - _ROUNDING_MS, 0)
-
-
-def granted(leadership: Leadership, progress: Progress, message: HeartbeatReply) -> bool:
-    """Record a follower's lease promise, and return whether it is for the newest round."""
-    if not message.lease_ms or message.context != leadership.context:
-        return False
-    progress.lease_until_ms = relied_on_until(leadership, message.lease_ms)
-    return True
+def relied_on_until(asked_ms: int, promised_ms: int) -> int:
+    """Until when the leader relies on a promise that it asked for at ``asked_ms``."""
+    return asked_ms + max(promised_ms * 3 // 4 - _ROUNDING_MS, 0)
 
 
 def holds(leadership: Leadership, now_ms: int, commit_index: int) -> bool:

@@ -169,9 +169,9 @@ class AppendReply:
 class Heartbeat:
     """The leader's heartbeat. ``commit`` never exceeds what is known to match at the receiver.
 
-    ``context`` numbers the leader's newest round of confirming reads, or is 0. ``answer`` is false
-    if the message only announces a new commit index. ``lease_ms`` asks the receiver to vote for no
-    other server for that time (``lease.py``).
+    ``context`` numbers the round of heartbeats. It is 0, and ``answer`` is false, if the message
+    only announces a new commit index. ``lease_ms`` asks the receiver to vote for no other server
+    for that time (``lease.py``).
     """
 
     term: int

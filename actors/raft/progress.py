@@ -14,6 +14,7 @@ from collections import deque
 
 from rayft.actors.raft.config import CoreConfig
 from rayft.actors.raft.ready import ProgressState, ProgressStatus, SnapshotMark
+from rayft.actors.raft.round_trip import RoundTrip
 
 __all__ = ["Progress", "Transfer"]
 
@@ -59,6 +60,7 @@ class Progress:
         "nudge",
         "peer",
         "probe_sent",
+        "round_trip",
         "state",
         "transfer",
         "vouched_ms",
@@ -81,10 +83,11 @@ class Progress:
         # The index that pending reads on this follower wait for. Commits up to it are announced to
         # the follower without delay.
         self.commit_wanted = 0
-        # The number of the newest read round that the follower has answered (``reads.py``).
+        # The number of the newest heartbeat round that the follower has answered (``reads.py``).
         self.context_acked = 0
         # Until when the leader relies on this follower's promise to vote for no other server.
         self.lease_until_ms = 0
+        self.round_trip = RoundTrip()
         self.heard_ms = now_ms
         # When the follower's host last reported it as stalled but alive. Only CheckQuorum counts
         # that as contact.
@@ -182,4 +185,6 @@ class Progress:
             inflight_bytes=self.inflight_bytes,
             heard_ms=self.heard_ms,
             snapshot_offset=self.transfer.offset if self.transfer else 0,
+            round_trip_ms=self.round_trip.smoothed_ms,
+            round_trip_min_ms=self.round_trip.min_ms,
         )

@@ -52,7 +52,6 @@ class Leadership:
     __slots__ = (
         "commit_deadline_ms",
         "context",
-        "context_ms",
         "errands",
         "handover",
         "heartbeat_deadline_ms",
@@ -89,10 +88,8 @@ class Leadership:
         # first. It is 0 if no follower is waiting for it.
         self.commit_deadline_ms = 0
         self.reads = ReadQueue()
-        # The number of this term's newest read round (``reads.py``); 0 before the first read.
+        # The number of this term's newest heartbeat round (``reads.py``); 0 before the first.
         self.context = 0
-        # The start time of the newest read round.
-        self.context_ms = 0
         # Reads need no heartbeat round before ``lease_until_ms``, provided that the commit index
         # has reached ``lease_start`` (``lease.py``).
         self.lease_until_ms = 0

@@ -124,10 +124,10 @@ def _content(message: PeerMessage) -> str:
             hint = f"{message.hint_index}/{message.hint_term}"
             return f"not after {message.index}, try {hint}"
         case Heartbeat():
-            round_ = f", read round {message.context}" if message.context else ""
+            round_ = f", round {message.context}" if message.context else ""
             return f"commit {message.commit}{round_}{'' if message.answer else ', no answer'}"
         case HeartbeatReply():
-            return f"read round {message.context}" if message.context else "alive"
+            return f"round {message.context}"
         case SnapshotChunk():
             end = message.offset + len(message.data)
             mark = f"{message.index}/{message.snapshot_term}"

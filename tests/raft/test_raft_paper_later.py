@@ -477,9 +477,10 @@ def test_a_read_waits_until_that_entry_is_committed() -> None:
     core = make([1, 1])
     elect(core)
     for _ in range(3):
-        done = step(core, ReadIndex(5), Tick(core.deadline_ms))
-        assert {message.context for message in done.of(Heartbeat)} == {0}
-    assert acknowledge(core, [2]).of(Heartbeat)[-1].context > 0
+        beat = step(core, ReadIndex(5), Tick(core.deadline_ms)).of(Heartbeat)[-1]
+        assert not step(core, HeartbeatReply(core.term, 2, 1, beat.context)).reads
+    beat = acknowledge(core, [2]).of(Heartbeat)[-1]
+    assert len(step(core, HeartbeatReply(core.term, 2, 1, beat.context)).reads) == 3
 
 
 def test_a_read_is_served_at_the_commit_index_of_when_it_was_asked() -> None:

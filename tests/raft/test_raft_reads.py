@@ -88,9 +88,10 @@ def test_rounds_under_way_are_bounded_and_reads_wait_for_the_next() -> None:
 
 def test_a_lost_round_is_repeated_with_the_next_heartbeat() -> None:
     core = leader()
-    context = step(core, ReadIndex(1)).of(Heartbeat)[0].context
-    beats = step(core, Tick(core.deadline_ms)).of(Heartbeat)
-    assert {beat.context for beat in beats} == {context}
+    step(core, ReadIndex(1))
+    beat = step(core, Tick(core.deadline_ms)).of(Heartbeat)[0]
+    done = step(core, HeartbeatReply(core.term, 2, 1, beat.context))
+    assert [read.token for read in done.reads] == [1]
 
 
 def test_too_many_waiting_reads_are_refused() -> None:

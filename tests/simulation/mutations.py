@@ -346,7 +346,7 @@ def read_without_round(patch: Patch) -> None:
 
 
 def read_before_own_commit(patch: Patch) -> None:
-    start_reads = leader._start_reads
+    start_reads = leader._may_start_reads
 
     def start_reads_(state: State, leadership: Leadership, rounds_max: int) -> bool:
         term_start, leadership.term_start = leadership.term_start, 0
@@ -355,7 +355,7 @@ def read_before_own_commit(patch: Patch) -> None:
         finally:
             leadership.term_start = term_start
 
-    patch.setattr(leader, "_start_reads", start_reads_)
+    patch.setattr(leader, "_may_start_reads", start_reads_)
 
 
 def follower_reads_without_round(patch: Patch) -> None:
