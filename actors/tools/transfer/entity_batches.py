@@ -107,6 +107,9 @@ class Batch:
     # The properties that match a row to its node or, together with its ends, to its relationship.
     # None means all properties.
     match_by: tuple[str, ...] | None = None
+    # The properties of ``match_by`` whose type the user has stated. A refresh converts their stored
+    # values. Other keys stay as they are stored, such as the integer 7 that the text "7" has found.
+    retyped: tuple[str, ...] = ()
     matching: Matching = Matching.NEVER
     # Set for a foreign key, which allows each node only one such relationship. It holds that node's
     # end (0: start, 1: end), and the label at the other end.

@@ -68,6 +68,12 @@ class MappedTable:
         self.is_export = (
             mapping.space is not None and not mapping.key_properties and not mapping.ends
         )
+        self._retyped = tuple(
+            column.name
+            for name, column in mapping.columns.items()
+            if name in mapping.key and column.declared
+            if column.type != table.column_types.get(name)
+        )
         self._matching = Matching.UPDATE
         if (append and not mapping.key) or self.is_export:
             self._matching = Matching.NEVER
@@ -91,7 +97,8 @@ class MappedTable:
             keys = [self._own_keys(rows)] if mapping.key or mapping.references else []
             names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
             batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
-            yield replace(batch, matching=self._matching, match_by=mapping.key_properties or None)
+            match_by = mapping.key_properties or None
+            yield replace(batch, matching=self._matching, match_by=match_by, retyped=self._retyped)
 
     def implied_nodes(
         self, seen: dict[tuple[str, str], int], with_properties: bool
@@ -141,7 +148,7 @@ class MappedTable:
         own = [name for name in mapping.key if name not in (*start.columns, *end.columns)]
         match_by = tuple(mapping.column(name).name for name in own) if mapping.key else None
         batch = rows.batch(types, kinds, keys, rows.properties(self._own_columns))
-        return replace(batch, matching=self._matching, match_by=match_by)
+        return replace(batch, matching=self._matching, match_by=match_by, retyped=self._retyped)
 
     def _foreign_keys(self, rows: _RowConverter, reference: Reference) -> Batch:
         own = self._own_keys(rows)

@@ -36,6 +36,7 @@ class _MatchShape(NamedTuple):
     names: tuple[str, ...]
     columns: tuple[str, ...]
     key: tuple[str, ...]
+    retyped: tuple[str, ...]
 
 
 class Matcher:
@@ -83,7 +84,8 @@ class Matcher:
             ids[numbers] = np.where(equal < 0, rows.ids, equal)
             self.changes[names[0]].row_count += len(numbers)
             if len(others := np.flatnonzero(equal < 0)):
-                shape = _MatchShape(rows.names, tuple(properties), batch.match_by or ())
+                key = batch.match_by or ()
+                shape = _MatchShape(rows.names, tuple(properties), key, batch.retyped)
                 self._unequal[shape].append(_taken(rows, others))
         self._ids.append(ids)
         self.row_count += len(batch)
@@ -151,7 +153,10 @@ class Matcher:
         numbers = np.flatnonzero(found >= 0)
         places = free[found[numbers]]
         rows.ids[numbers] = stored.ids[places]
-        _mark(rows, numbers, shape.columns, new_cells[numbers] != old_cells[found[numbers]])
+        differs = new_cells[numbers] != old_cells[found[numbers]]
+        # Keys are compared as text, so a stored key may have another type than the row's. It stays.
+        differs[:, [shape.columns.index(name) for name in key if name not in shape.retyped]] = False
+        _mark(rows, numbers, shape.columns, differs)
         return places
 
     def _read(

@@ -121,6 +121,35 @@ def test_an_id_that_does_not_fit_is_named_and_changes_no_other(db):
     assert values(db, "n.id", "(:Sale)-->(n)") == ["1", "x5"]
 
 
+@pytest.mark.parametrize(
+    ("stored", "given"),
+    [([1, 2], ["1", "2"]), (["1", "2"], [1, 2]), ([date(2024, 1, 2), 7], ["2024-01-02", "7"])],
+)
+@pytest.mark.parametrize("key", [["id"], ["id", "part"]])
+def test_a_refresh_leaves_the_keys_by_which_it_finds_rows(db, stored, given, key):
+    db.query(
+        "CREATE (h:Hub {id: 0}) WITH h UNWIND $ids AS id "
+        "CREATE (h)-[:R {id: id, part: 1, v: 0}]->(h), (:Item {id: id, part: 1, v: 0})",
+        {"ids": stored},
+    )
+    before = repr(values(db, "[n.id, n.part]"))
+    frame = pd.DataFrame({"id": given, "part": "1" if key[1:] else 1, "v": [0, 5]})
+    hub = ("Hub", {"id": "hub"})
+    nodes = db.refresh_nodes(frame, "Item", key=key)
+    links = db.refresh_relationships(frame.assign(hub="0"), "R", start=hub, end=hub, key=key)
+    assert (nodes.changed, nodes.unchanged) == (links.changed, links.unchanged) == (1, 1)
+    for pattern in ("(n:Item)", "()-[n:R]->()"):
+        assert repr(values(db, "[n.id, n.part]", pattern)) == before
+        assert values(db, "n.v", pattern) == [0, 5]
+
+
+def test_a_refresh_from_a_typed_file_leaves_text_keys(db):
+    db.query("CREATE (:Item {id: '1'}), (:Item {id: '2'})")
+    pq.write_table(pa.table({"id": [1, 2], "v": [3, 4]}), "items.parquet")
+    db.refresh_files("items.parquet")
+    assert values(db, "[n.id, n.v]") == [["1", 3], ["2", 4]]
+
+
 def test_edge_lists_keep_their_types(db):
     db.import_files(write("source,target,needs 1,2,>1", "edges.csv"))
     db.refresh_files(write("source,target,needs 1,2,1.10 3,x,2 y,4,3", "edges.csv"))
