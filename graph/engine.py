@@ -24,8 +24,9 @@ from dataclasses import fields, is_dataclass, replace
 from functools import cached_property, partial
 from typing import Any
 
-from rayft.graph.cypher.analysis.analysis import analyse
+from rayft.graph.cypher.analysis.analysis import Analysed, analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature, signature_of
+from rayft.graph.cypher.binder.literals import literal_reads, values_read, with_values
 from rayft.graph.cypher.codegen import ADAPTIVE, Policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.functions.registry import arities
@@ -171,11 +172,7 @@ class Engine:
 
     def _prepare(self, text: str) -> Prepared:
         key, literals = normalise(text)
-        with self._lock:
-            known = self._shapes.get(key)
-            if known is not None:
-                self._shapes.move_to_end(key)
-        if known is None:
+        if (known := self._cached_shape(key)) is None:
             try:
                 known = self._make(key, literals)
             except CypherError:
@@ -184,12 +181,33 @@ class Engine:
                 # Retry with the original text instead of the parameterised one. The error must
                 # quote what the client wrote, and may also depend on the literals.
                 return self._make(text, {})
-            if len(key) <= KEPT_CHARS_MAX:
-                with self._lock:
-                    self._shapes[key] = known
-                    if len(self._shapes) > _SHAPES_MAX:
-                        self._shapes.popitem(last=False)
+            self._cache_shape(key, known)
+        if known.shape.reads and (values := values_read(known.shape.reads, literals)):
+            known = self._specialised(known, f"{key} {values}", values)
         return replace(known, literals=literals, text=text) if literals else known
+
+    def _specialised(self, general: Prepared, key: str, values: Mapping[str, Any]) -> Prepared:
+        """Return the statement in which the planner sees ``values`` instead of parameters."""
+        if (known := self._cached_shape(key)) is None:
+            shape = general.shape
+            analysed = replace(shape.analysed, statement=with_values(shape.statement, values))
+            known = replace(general, shape=self._shape(analysed, shape.text))
+            self._cache_shape(key, known)
+        return known
+
+    def _cached_shape(self, key: str) -> Prepared | None:
+        with self._lock:
+            known = self._shapes.get(key)
+            if known is not None:
+                self._shapes.move_to_end(key)
+        return known
+
+    def _cache_shape(self, key: str, prepared: Prepared) -> None:
+        if len(key) <= KEPT_CHARS_MAX:
+            with self._lock:
+                self._shapes[key] = prepared
+                if len(self._shapes) > _SHAPES_MAX:
+                    self._shapes.popitem(last=False)
 
     def _make(self, text: str, literals: Mapping[str, Any]) -> Prepared:
         statement = parse(text, self._own_names, self.default_version, memgraph=self.memgraph)
@@ -214,13 +232,18 @@ class Engine:
             literals=literals,
         )
         shown_text = text if show is None else ""  # the client did not write SHOW's rewritten text
-        shape = Shape(analysed, self._procedures, self._own, shown_text)
-        if has_periodic_call(statement):
+        shape = self._shape(analysed, shown_text)
+        shape.reads = literal_reads(statement, literals)
+        kind = "show" if show is not None else analysed.access.value
+        return Prepared(shape, kind, analysed.columns, statement.mode, text=text)
+
+    def _shape(self, analysed: Analysed, text: str) -> Shape:
+        shape = Shape(analysed, self._procedures, self._own, text)
+        if has_periodic_call(analysed.statement):
             shape.unfold = self._unfold
         if analysed.in_transactions or shape.unfold is not None:
             shape.pieces = pieces_of(shape)
-        kind = "show" if show is not None else analysed.access.value
-        return Prepared(shape, kind, analysed.columns, statement.mode, text=text)
+        return shape
 
     def _unfold(self, call: Sequence[Any], context: Context) -> tuple[Shape, Unfolded]:
         """Expand a call such as ``apoc.periodic.iterate`` into the equivalent batched statement.

@@ -18,14 +18,9 @@ cache key also have the same analysis. What is not lifted, and why:
   numbers there, or the plan depends on them.
 * Literals in DELETE, REMOVE and CALL, and those in SKIP and LIMIT other than a plain integer. The
   analysis refuses some literals there before the query runs.
-* The 1 of LIMIT 1, which makes duplicate rows irrelevant.
-* 0 and 1 in a comparison with ``COUNT { }`` or the size of a list. The plan depends on them.
-* 0, 1 and 2 soon after ``all(i IN range``, where they may index consecutive steps of a path.
-  Also the end of that range, if it has one digit.
-* 0, 1 and 2 after ``..-``, as in ``nodes(p)[1..-1]``, where a condition may prune the path.
-* Strings that are compared with ``type(r)`` or sought in ``labels(n)``. They become type or label
-  tests.
 * true, false and null. There are only three of them, and the plan depends on them.
+
+The planner reads some of the lifted values. ``binder/literals.py`` finds those in the syntax tree.
 
 A text with an interpolated string, ``s"..."``, is left alone. An invalid text stays invalid,
 whether or not its literals are lifted. To report the error to a client, the caller parses the
@@ -34,7 +29,6 @@ original text.
 
 from __future__ import annotations
 
-import re
 from typing import Any, Final
 
 from rayft.graph.cypher.parser.lexer import (
@@ -72,13 +66,6 @@ _LIFTS_AFTER: Final = {
 }
 # These keywords begin a clause only if a parenthesis follows. Otherwise they are names.
 _NAMES: Final = frozenset({"FOREACH", "INSERT"})
-_PARENTHESIS: Final = re.compile(r"\s*\(")
-_COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*([<>]=?|=|<>)\s*$")
-_COUNT_FOLLOWS: Final = re.compile(r"(?i)\s*+([<>]=?|=|<>)\s*+(count\s*+\{|size\(\s*+\[)")
-_OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*+\[?\s*+\w++\s+in\s+range)")
-_LAST_PLACE: Final = re.compile(_OVER_PLACES.pattern + r"\(\s*+[01]\s*+,\s*+$")
-_TYPE_BEFORE: Final = re.compile(r"\((?i:(?<=\btype\()\w++\)\s*+(=\s*+|in\s*+\[[^\]]*+))$")
-_NAMES_AFTER: Final = re.compile(r"(?i)\s*+(=\s*+type|in\s++labels)\(")
 # After DISTINCT or an aggregate in a WITH, an expression in its WHERE may have to equal a projected
 # item. So the literals of that WHERE are not lifted.
 _NARROWS: Final = frozenset(name.upper() for name in AGGREGATES) | {"DISTINCT"}
@@ -159,10 +146,10 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             written = match[group]
             if before == "S" and group == "string" and text[match.start(group) - 1] in "sS":
                 return text, {}  # s"...": its braces hold expressions
-            if lifts and not _shapes_plan(written, text, match.start(group)):
+            if lifts:
                 value = _string(written) if group == "string" else _number(written, before)
             else:
-                value = _row_count(written, before) if depth == floor else None
+                value = _integer(written) if depth == floor and before in _COUNTS else None
             if value is None:
                 before = "bound" if before == "{" else group
                 continue
@@ -186,11 +173,6 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
     return "".join(pieces), literals
 
 
-def _row_count(written: str, before: str) -> int | None:
-    """Return a SKIP or LIMIT count that should become a parameter; else None."""
-    return _integer(written) if before in _COUNTS and (before, written) != ("LIMIT", "1") else None
-
-
 def _word(word: str, before: str) -> str:
     """Return the word, or "a variable" if it is a clause keyword in an operand's position."""
     if word in _LIFTS_AFTER and (
@@ -211,22 +193,10 @@ def _begins_part(before: str, word: str, text: str, end: int) -> bool:
     """Whether the word that ends at ``end`` begins a part of a query rather than being a name."""
     if word not in _LIFTS_AFTER or before in _NAME_FOLLOWS:
         return False
-    return word not in _NAMES or _PARENTHESIS.match(text, end) is not None
-
-
-def _shapes_plan(written: str, text: str, start: int) -> bool:
-    if written[0] in "'\"":
-        is_type = _TYPE_BEFORE.search(text, max(start - 256, 0), start)
-        return bool(is_type or _NAMES_AFTER.match(text, start + len(written)))
-    if written not in ("0", "1", "2"):
-        return len(written) == 1 and bool(_LAST_PLACE.search(text, max(start - 32, 0), start))
-    if text.endswith("..-", 0, start):
+    if word not in _NAMES:
         return True
-    if written != "2" and _COUNT_COMPARED.search(text, max(start - 16, 0), start):
-        return True
-    if written != "2" and _COUNT_FOLLOWS.match(text, start + 1):
-        return True
-    return _OVER_PLACES.search(text, max(start - 256, 0), start) is not None
+    following = TOKEN_PATTERN.match(text, end)
+    return following is not None and following["symbol"] == "("
 
 
 def _string(written: str) -> str | None:

@@ -4,7 +4,7 @@ There are three levels of cache:
 
 * exact text -> ``Prepared``;
 * text with its literals lifted out -> ``Shape``: tree and analysis, shared by all texts that differ
-  in literals only;
+  in literals only. The few literals that the planner reads are part of this key;
 * restrictions, schema and size of the graph -> ``Executable``: the plan and its operators,
   or a few of them for ranges of different sizes (``plan_variants.py``).
 
@@ -19,6 +19,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import Analysed
+from rayft.graph.cypher.binder.literals import LiteralReads
 from rayft.graph.cypher.codegen import Generated
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.functions.definition import Functions
@@ -103,6 +104,7 @@ class Shape:
         "functions",
         "pieces",
         "procedures",
+        "reads",
         "remarks",
         "statement",
         "text",
@@ -121,6 +123,8 @@ class Shape:
         self.text = text
         self.remarks = analysed.remarks if text else ()
         self.statement = analysed.statement
+        # The literals that the planner reads. Statements that differ in them have different shapes.
+        self.reads: LiteralReads = ()
         # The pieces of a statement with CALL { } IN TRANSACTIONS (``graph.in_transactions``).
         self.pieces: tuple[Shape, ...] = ()
         # Set if the statement calls a procedure that commits in batches. It turns the arguments of
