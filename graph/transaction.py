@@ -396,6 +396,7 @@ class Transaction:
     ) -> Result:
         execution = self._execution(prepared, parameters)
         execution.context.check_deleted = False  # only writes can meet deleted entities
+        execution.context.is_read_only = True
         division, limits = executable.division, self.limits
         is_constant = self.read_only or (self._shared and self.write_set.empty)
         if part[1] > 1:

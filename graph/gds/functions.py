@@ -76,6 +76,7 @@ def _nodes(context: Context, ids: Vector) -> Vector:
     "gds.util.asNodes(nodeIds :: LIST<ANY>) :: LIST<NODE>",
     "The nodes with some ids, as far as they exist.",
     context=True,
+    reach="nodes",
 )
 def as_nodes(context: Context, ids: Sequence[Any]) -> list[Any]:
     found = boxed(_nodes(context, Vector.of(Kind.INT, [_id(each) for each in ids])))
@@ -83,7 +84,10 @@ def as_nodes(context: Context, ids: Sequence[Any]) -> list[Any]:
 
 
 @GDS_FUNCTIONS.function(
-    "gds.util.asNode(nodeId :: ANY) :: NODE", "The node with an id, or null.", context=True
+    "gds.util.asNode(nodeId :: ANY) :: NODE",
+    "The node with an id, or null.",
+    context=True,
+    reach="nodes",
 )
 def as_node(context: Context, node: Any) -> Any:
     return next(iter(as_nodes(context, [node])), None)

@@ -143,7 +143,8 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
 
     shown = names[registration.reads :]
     described = describe_function(name, shown, len(registration.defaults), registration.description)
-    return user_function(described, max(required - has_graph, 0), most, call, registration.right)
+    least = max(required - has_graph, 0)
+    return user_function(described, least, most, call, registration.right, reads_graph=has_graph)
 
 
 def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries) -> Procedure:

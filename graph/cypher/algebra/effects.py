@@ -14,11 +14,11 @@ which the name None is a wildcard. An unknown kind of expression is assumed to r
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Set
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.definition import Function, Functions, Reach
 from rayft.graph.cypher.functions.registry import find_function, is_known
 from rayft.graph.cypher.plan.walk import inner_plans, own_parts
 from rayft.graph.cypher.syntax.variables import descendants, nodes_below
@@ -41,9 +41,11 @@ __all__ = [
     "is_write",
     "keys_read",
     "meet",
+    "reach_of",
     "read_by",
     "read_by_function",
     "reads_structure",
+    "sees_own_writes",
     "steps",
     "tells_duplicates_apart",
     "writes",
@@ -188,6 +190,41 @@ def reads_structure(tree: object) -> bool:
     """Whether a tree calls a built-in function that may read the graph beyond its arguments."""
     calls = (call for call in _calls(tree) if isinstance(call, s.FunctionCall))
     return any(find_function(c.name) and _ANY_TYPE in read_by_function(c) for c in calls)
+
+
+def reach_of(tree: object, functions: Functions | None = None) -> set[Reach]:
+    """Return what the functions in a tree look at beyond their arguments.
+
+    ``functions`` are the users' functions. One that is not given is assumed to read the graph.
+    """
+    found: set[Reach | None] = set()
+    for call in _calls(tree):
+        if isinstance(call, s.FunctionCall):
+            function = (functions or {}).get(call.name) or find_function(call.name)
+            is_unknown = function is None and not is_known(call.name)
+            found.add("graph" if is_unknown else function.reach if function else None)
+    return {reach for reach in found if reach is not None}
+
+
+def sees_own_writes(
+    write: p.Plan, functions: Functions | None = None, relationships: Set[str] = frozenset()
+) -> bool:
+    """Whether a function in a writing step may read what the step wrote for an earlier row.
+
+    The operators find other dependencies between rows by comparing the entities in the rows.
+    ``relationships`` are variables that are known to hold relationships.
+    """
+    reach = reach_of(own_parts(write), functions)
+    if not reach or "graph" in reach or isinstance(write, (p.Delete, p.WritingCall)):
+        return bool(reach)
+    if "relationships" in reach and getattr(write, "relationships", ()):
+        return True
+    items = write.items if isinstance(write, p.Update) else ()
+    if isinstance(write, p.Merge):
+        items = write.on_create + write.on_match
+    skipped = [s.Variable(name) for name in relationships]
+    changed = _changed(tuple(item for item in items if item.subject not in skipped))
+    return "nodes" in reach and meet(changed, _expressions_read(write, frozenset()))
 
 
 def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) -> Marks:

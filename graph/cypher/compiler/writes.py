@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import read_by
+from rayft.graph.cypher.algebra.effects import read_by, sees_own_writes
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.writes import create, merge, update
@@ -56,7 +56,8 @@ def _blueprint(compiler: Compiler, plan: p.Create | p.Merge, columns: Columns) -
 
 def _create(compiler: Compiler, plan: p.Create, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    operator = create.CreateOperator(source, _blueprint(compiler, plan, columns))
+    each_row = sees_own_writes(plan, compiler.functions)
+    operator = create.CreateOperator(source, _blueprint(compiler, plan, columns), each_row)
     return operator, {**columns, **_created(plan)}
 
 
@@ -64,7 +65,8 @@ def _update_items(
     compiler: Compiler, items: tuple[p.UpdateItem, ...], columns: Columns
 ) -> update.UpdateItems:
     reads = [free_variables((item.value, item.names)) & set(columns) for item in items]
-    looks = _looks(items, reads)
+    each_row = _sees_own_writes(compiler, p.Update(p.Argument(), items), columns)
+    looks = _looks(items, reads, each_row)
     steps = tuple(
         update.UpdateStep(
             item.action,
@@ -82,23 +84,32 @@ def _update_items(
     )
     copies = any(item.action in ("merge", "replace") for item in items)
     if not copies and not read_by(p.Update(p.Argument(), items), frozenset()):
-        return update.UpdateItems(steps)
+        return update.UpdateItems(steps, each_row=each_row)
     parts = descendants(tuple((item.value, item.names) for item in items))
-    return update.UpdateItems(steps, frozenset(x.name for x in parts if isinstance(x, Parameter)))
+    parameters = frozenset(x.name for x in parts if isinstance(x, Parameter))
+    return update.UpdateItems(steps, parameters, each_row)
+
+
+def _sees_own_writes(compiler: Compiler, plan: p.Plan, columns: Columns) -> bool:
+    relationships = {name for name, kind in columns.items() if kind is Kind.RELATIONSHIP}
+    return sees_own_writes(plan, compiler.functions, relationships)
 
 
 def _are_joined(one: p.UpdateItem, other: p.UpdateItem) -> bool:
     return one.action in _SINGLE and other.action in _SINGLE and one.subject == other.subject
 
 
-def _looks(items: tuple[p.UpdateItem, ...], reads: list[frozenset[str]]) -> list[bool]:
+def _looks(
+    items: tuple[p.UpdateItem, ...], reads: list[frozenset[str]], always: bool
+) -> list[bool]:
     """Return for each SET or REMOVE item whether it must see the writes of the earlier items.
 
     Consecutive assignments to one entity's properties happen at once, as in Neo4j: ``SET p.a = p.b,
     p.b = p.a`` swaps the two. So only the first of them needs the earlier writes.
     """
     looks = [
-        bool(read) or item.action == "replace" for item, read in zip(items, reads, strict=True)
+        always or bool(read) or item.action == "replace"
+        for item, read in zip(items, reads, strict=True)
     ]
     first = 0
     for number in range(1, len(items)):
@@ -135,6 +146,8 @@ def _merge(compiler: Compiler, plan: p.Merge, outer: Columns) -> tuple[Operator,
     general = merge.MergeOperator(
         source, match, blueprint, plan.path, actions, plan.bound, plan.row, each
     )
+    if _sees_own_writes(compiler, plan, given):
+        return general, given
     return _merge_operator(plan, general), given
 
 

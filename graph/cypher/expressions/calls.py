@@ -15,7 +15,13 @@ from rayft.graph.cypher.expressions.texts import for_each_text, in_case, is_code
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.plain_lists import PlainLists
 from rayft.graph.cypher.functions.strings import CASES
-from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted, without_operands
+from rayft.graph.cypher.runtime.evaluation import (
+    GRAPH_PARAMETER,
+    Compiled,
+    Context,
+    counted,
+    without_operands,
+)
 from rayft.graph.cypher.runtime.grouping import first_rows
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.temporal.vector import DAY, TemporalType, TemporalVector
@@ -32,6 +38,8 @@ class CallNode(Compiled):
 
     def __init__(self, function: Function, arguments: Sequence[Compiled]) -> None:
         super().__init__(*arguments, volatile=function.volatile)
+        if function.reach is not None:
+            self.parameters |= {GRAPH_PARAMETER}
         self.function = function
         self.arguments = tuple(arguments)
         # Whether the function runs Python code for each row. It then pays to call the function only

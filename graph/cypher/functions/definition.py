@@ -25,6 +25,7 @@ __all__ = [
     "Family",
     "Function",
     "Functions",
+    "Reach",
     "VectorImplementation",
     "expect_int",
     "expect_list",
@@ -40,6 +41,7 @@ Implementation = Callable[..., Any]
 VectorImplementation = Callable[[Context, Sequence[Vector], int], Vector | None]
 
 Reads = Literal["key", "label", "type", "graph"]
+Reach = Literal["relationships", "nodes", "graph"]
 
 ImplementationT = TypeVar("ImplementationT", bound=Implementation)
 
@@ -67,6 +69,9 @@ class Function:
     # The function exists to raise errors, as ``assert`` does. So the planner must evaluate it on
     # exactly the rows that reach it in the query as written.
     asserts: bool = False
+    # What it looks at beyond its arguments and their labels and properties: their
+    # ``relationships``, other ``nodes`` such as the ends of a relationship, or the whole ``graph``.
+    reach: Reach | None = None
     # Set only for a user's function. A built-in function is described by its family.
     description: Description | None = None
 
@@ -100,6 +105,7 @@ class Family:
         reads: Reads | None = None,
         has_state: bool = False,
         asserts: bool = False,
+        reach: Reach | None = None,
     ) -> Callable[[ImplementationT], ImplementationT]:
         """Register a function under the blank-separated ``names``, as a decorator.
 
@@ -127,6 +133,7 @@ class Family:
                     reads,
                     has_state,
                     asserts,
+                    reach,
                 )
             return implementation
 

@@ -260,9 +260,14 @@ def _degree(name: str, direction: str) -> Callable[[Context, Any], int]:
 
 
 for _name, _direction in {"degree": "both", "inDegree": "in", "outDegree": "out"}.items():
-    FAMILY.add(_name, 1, needs_context=True, vector=_degrees(_direction), reads="type")(
-        _degree(_name, _direction)
-    )
+    FAMILY.add(
+        _name,
+        1,
+        needs_context=True,
+        vector=_degrees(_direction),
+        reads="type",
+        reach="relationships",
+    )(_degree(_name, _direction))
 
 
 def _end(arguments: Sequence[Vector], length: int, context: Context, end: int) -> Vector | None:
@@ -299,14 +304,22 @@ def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node
 
 
 @FAMILY.add(
-    "startNode", 1, needs_context=True, vector=lambda context, args, n: _end(args, n, context, 0)
+    "startNode",
+    1,
+    needs_context=True,
+    vector=lambda context, args, n: _end(args, n, context, 0),
+    reach="nodes",
 )
 def start_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 0, "startNode")
 
 
 @FAMILY.add(
-    "endNode", 1, needs_context=True, vector=lambda context, args, n: _end(args, n, context, 1)
+    "endNode",
+    1,
+    needs_context=True,
+    vector=lambda context, args, n: _end(args, n, context, 1),
+    reach="nodes",
 )
 def end_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 1, "endNode")

@@ -29,7 +29,13 @@ from rayft.graph.cypher.runtime.budget import chunk_bytes, vector_bytes
 from rayft.graph.values.nested.list_operations import lists_by_group
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["KeepOrderOperator", "OptionalOperator", "RollUpOperator", "SemiApplyOperator"]
+__all__ = [
+    "KeepOrderOperator",
+    "OptionalOperator",
+    "RollUpOperator",
+    "SemiApplyOperator",
+    "sorted_by",
+]
 
 # The maximum number of rows buffered for sorting. A chunk that produces more is split.
 _ORDERED_ROWS_MAX = 65_536
@@ -141,9 +147,15 @@ class KeepOrderOperator(Operator):
             return None
         if not held:
             return ()
-        whole = concat_chunks(held)
-        order = np.argsort(whole.columns[self.row].data, kind="stable")
-        return slices(whole.take(order, rows), execution.chunk_rows)
+        return slices(sorted_by(concat_chunks(held), self.row), execution.chunk_rows)
+
+
+def sorted_by(rows: Chunk, column: str) -> Chunk:
+    """Sort rows stably by the column that numbers their outer rows."""
+    numbers = rows.columns[column].data
+    if (numbers[1:] < numbers[:-1]).any():
+        return rows.take(np.argsort(numbers, kind="stable"), rows.length)
+    return rows
 
 
 class SemiApplyOperator(Operator):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
@@ -11,13 +12,23 @@ from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
 from rayft.graph.cypher.operators.writes.statement_writer import consume
+from rayft.graph.cypher.operators.writes.update import share_entities
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk
 
-__all__ = ["ProcedureCallOperator"]
+__all__ = ["ArgumentReads", "ProcedureCallOperator"]
+
+
+@dataclass(frozen=True, slots=True)
+class ArgumentReads:
+    """What the arguments of a procedure read of the graph."""
+
+    variables: frozenset[str]  # all variables in the arguments
+    inspected: frozenset[str]  # those whose labels or properties may be read
+    reaches: bool  # whether a function looks beyond these variables
 
 
 class ProcedureCallOperator(Operator):
@@ -27,7 +38,7 @@ class ProcedureCallOperator(Operator):
     is called for all input rows, in order, before any row is passed on.
     """
 
-    __slots__ = ("arguments", "input", "procedure", "yields")
+    __slots__ = ("arguments", "input", "procedure", "reads", "yields")
 
     def __init__(
         self,
@@ -35,7 +46,9 @@ class ProcedureCallOperator(Operator):
         procedure: Procedure,
         arguments: tuple[Compiled, ...],
         yields: tuple[tuple[str, str], ...],
+        reads: ArgumentReads,
     ) -> None:
+        self.reads = reads
         self.input = input
         self.procedure = procedure
         self.arguments = arguments
@@ -51,16 +64,28 @@ class ProcedureCallOperator(Operator):
             return
         changes = ProcedureWrites(execution)
         call = Call(context.root, execution.budget, wanted, execution=execution, changes=changes)
-        chunks = iter(consume(self.input, execution))
-        if self.procedure.runs_statements and execution.partition is not None:
-            # In a subquery, the arguments of a row see what the rows before it have written.
-            chunks = (row for chunk in chunks for row in slices(chunk, 1))
+        chunks = self._in_turn(execution, consume(self.input, execution), changes)
         found: list[Chunk] = []
         for chunk in self._rows(execution, call, chunks):
             execution.budget.charge(chunk_bytes(chunk))
             found.append(chunk)
         changes.flush()
         yield from found
+
+    def _in_turn(
+        self, execution: Execution, chunks: list[Chunk], changes: ProcedureWrites
+    ) -> Iterator[Chunk]:
+        """Cut the input, so that arguments see what the procedure has written for earlier rows."""
+        reads, is_inner = self.reads, execution.partition is not None
+        if not reads.reaches and not is_inner:
+            yield from chunks
+            return
+        for chunk in chunks:
+            each_row = reads.reaches or self.procedure.runs_statements
+            each_row = each_row or share_entities(chunk, reads.inspected, reads.variables)
+            for rows in slices(chunk, 1) if each_row else [chunk]:
+                changes.flush()
+                yield rows
 
     def _rows(self, execution: Execution, call: Call, chunks: Iterator[Chunk]) -> Iterator[Chunk]:
         context, procedure = execution.context, self.procedure

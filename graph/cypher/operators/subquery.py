@@ -15,6 +15,7 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.cypher.operators.apply import sorted_by
 from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
@@ -132,9 +133,25 @@ class ApplyOperator(Operator):
                 # can, so the rows are checked here.
                 is_judged = not shape.each_row and entity_reads(chunk, shape.plain) == frozenset()
                 if is_judged and all(guard.holds(chunk, execution) for guard in shape.guards):
-                    yield from self._rows(execution, chunk)
+                    yield from self._in_order(execution, chunk)
                 else:
                     yield from self.each.run(execution, chunk, self._rows)
+
+    def _in_order(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        """Like ``_rows``, but the output keeps the order of the chunk's rows."""
+        row = self.shape.row
+        if self.shape.unit or chunk.length == 1:
+            yield from self._rows(execution, chunk)
+            return
+        numbered = chunk.with_columns({row: Vector(Kind.INT, arange(chunk.length))})
+        budget, found = execution.budget, []
+        for part in self._rows(execution, numbered):
+            budget.charge(chunk_bytes(part))
+            found.append(part)
+        budget.release(sum(map(chunk_bytes, found)))
+        if found:
+            rows = sorted_by(concat_chunks(found), row)
+            yield Chunk({name: v for name, v in rows.columns.items() if name != row}, rows.length)
 
     def _crossing(self, execution: Execution) -> Iterator[Chunk]:
         held: list[Chunk] | None = None
@@ -233,8 +250,4 @@ class RowOrderOperator(Operator):
         chunks = consume(self.input, execution)
         if not chunks:
             return
-        rows = concat_chunks(chunks)
-        numbers = rows.columns[row].data
-        if (numbers[1:] < numbers[:-1]).any():
-            rows = rows.take(np.argsort(numbers, kind="stable"), rows.length)
-        yield from slices(rows, execution.chunk_rows)
+        yield from slices(sorted_by(concat_chunks(chunks), row), execution.chunk_rows)

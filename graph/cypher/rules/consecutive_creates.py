@@ -5,14 +5,14 @@
     Create (b), (a)-[anon:WROTE]->(b)      Create (a:User), (b), (a)-[anon:WROTE]->(b)
     Create (a:User)
 
-The result is the same unless the second clause reads what the first created. Scripts that build a
+The result is the same unless one clause reads what the other creates. Scripts that build a
 graph in one statement have hundreds of consecutive CREATE clauses.
 """
 
 from __future__ import annotations
 
 from rayft.graph.cypher.algebra.columns import bound_by
-from rayft.graph.cypher.algebra.effects import has_state, reads_structure
+from rayft.graph.cypher.algebra.effects import has_state, reach_of
 from rayft.graph.cypher.plan import Create, Plan
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -24,7 +24,8 @@ def consecutive_creates(plan: Plan) -> Plan:
         below = plan.input
         made = bound_by(below)
         new = (*plan.nodes, *plan.relationships)
-        if not (made & free_variables(new) or reads_structure(new) or has_state(new)):
+        looks = reach_of((new, below.nodes, below.relationships)) - {"nodes"}
+        if not (made & free_variables(new) or looks or has_state(new)):
             nodes = below.nodes + plan.nodes
             relationships = below.relationships + plan.relationships
             return Create(below.input, nodes, relationships, rows=plan.rows)

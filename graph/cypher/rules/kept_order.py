@@ -1,4 +1,4 @@
-"""Preserves the order from an ORDER BY through later clauses, wherever it is observable.
+"""Preserves the order from ORDER BY, UNWIND or a procedure, wherever it is observable later.
 
 ``MATCH (u:User) WITH u ORDER BY u OPTIONAL MATCH (u)-->(p) RETURN p``::
 
@@ -25,38 +25,51 @@ from functools import partial
 from itertools import count
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import ROW_WISE, is_write
+from rayft.graph.cypher.algebra.effects import ROW_WISE, is_random, is_write
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order, sorts
 from rayft.graph.cypher.plan.walk import chain_of, stacked, walk, with_inner_plans
 
 __all__ = ["kept_order"]
 
 
-def kept_order(plan: p.Plan) -> p.Plan:
-    """Wrap a ``KeepOrder`` around each step that would destroy an observable sort order."""
-    return _visit(plan, True, count(1))
+_NESTING = (p.Apply, p.Memoize, p.RollUp, p.SemiApply, p.Stages, p.Union)
 
 
-def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int]) -> p.Plan:
+def kept_order(plan: p.Plan, names: tuple[str, ...], ordered: bool) -> p.Plan:
+    """Wrap a ``KeepOrder`` around each step that would destroy an observable order.
+
+    ``names`` are the result's columns. ``ordered`` says that the plan's input has several rows,
+    whose order is kept, too.
+    """
+    if not ordered and not any(map(_gives_order, walk(plan))):
+        return plan
+    return _visit(plan, bool(names), count(1), ordered)
+
+
+def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int], ordered: bool = False) -> p.Plan:
     chain, shown = chain_of(plan), [shows]
     for step in chain[:0:-1]:
         shown.append(_shows_below(step, shown[-1]))
-    is_sorted = False
+    is_sorted = ordered
     for step, shows in zip(chain, reversed(shown), strict=True):
-        if isinstance(step, (p.Apply, p.Memoize, p.RollUp, p.SemiApply, p.Union)):
-            inside = shows or isinstance(step, p.RollUp)
+        if isinstance(step, _NESTING):
+            inside = shows or isinstance(step, (p.RollUp, p.Stages))
             step = with_inner_plans(step, partial(_visit, shows=inside, numbers=numbers))
         if not isinstance(step, p.Step):
             plan = step
-        elif is_sorted and shows and _loses_order(step) and not is_single(plan):
+        elif is_sorted and shows and _loses_order(step) and (ordered or not is_single(plan)):
             inner = replace(step, input=p.Argument(rows=plan.rows))
             plan = p.KeepOrder(plan, inner, f"{p.HIDDEN}row kept {next(numbers)}", rows=step.rows)
         else:
             plan = stacked([step], plan)
-        is_sorted |= any(
-            map(sorts, walk(step.inner) if isinstance(step, (p.Apply, p.Memoize)) else [step])
-        )
+        inside_steps = walk(step.inner) if isinstance(step, (p.Apply, p.Memoize)) else [step]
+        is_sorted |= any(map(_gives_order, inside_steps))
     return plan
+
+
+def _gives_order(step: p.Plan) -> bool:
+    """Whether a user may rely on the order of a step's rows."""
+    return sorts(step) or isinstance(step, (p.PreviousStage, p.ProcedureCall, p.Unwind))
 
 
 def _shows_below(step: p.Plan, shows: bool) -> bool:
@@ -71,7 +84,9 @@ def _shows_below(step: p.Plan, shows: bool) -> bool:
 
 def _loses_order(step: p.Step) -> bool:
     """Whether a step may reorder its rows, and wrapping it in ``KeepOrder`` is a valid remedy."""
-    if getattr(step, "pooled", False) or (isinstance(step, p.Apply) and not step.imports):
+    if isinstance(step, p.Apply) and not step.imports and not is_random(step.inner):
+        return False
+    if getattr(step, "pooled", False):
         return False
     if isinstance(step, p.Sort) or not getattr(step, "apart", True):
         return False

@@ -37,6 +37,7 @@ class _Given(NamedTuple):
     names: tuple[str, ...]
     statistics: Statistics
     one_row: bool
+    ordered: bool
     kinds: set[type]  # the classes of the steps in the original plan
 
 
@@ -100,22 +101,27 @@ RULES: dict[str, _Rule] = {
         p.RollUp,
         p.VariableExpand,
     ),
-    "kept_order": _with_any(lambda plan, _: kept_order(plan), p.Sort),
+    "kept_order": lambda plan, given: kept_order(plan, given.names, given.ordered),
 }
 
 
 def rewrite_plan(
-    plan: p.Plan, names: tuple[str, ...], statistics: Statistics, one_row: bool = True
+    plan: p.Plan,
+    names: tuple[str, ...],
+    statistics: Statistics,
+    one_row: bool = True,
+    ordered: bool = False,
 ) -> p.Plan:
     """Apply all rules to a plan whose result has the columns ``names``.
 
     ``one_row`` says that the plan's input is a single row. That is false only for the later pieces
-    of a statement with CALL IN TRANSACTIONS.
+    of a statement with CALL IN TRANSACTIONS. ``ordered`` says that the order of several input rows
+    must be kept.
 
     Raises:
         LimitError: the plan is too large or too deep to be run.
     """
-    given = _Given(names, statistics, one_row, {*map(type, walk(plan))})
+    given = _Given(names, statistics, one_row, ordered, {*map(type, walk(plan))})
     for rule in RULES.values():
         plan = rule(plan, given)
     return plan

@@ -8,7 +8,9 @@
 
 The result must be the same as if the subquery ran for one row after another, and each run saw the
 earlier writes. Each write operator guarantees that within its own input: SET applies dependent rows
-in successive batches, and MERGE finds what earlier rows created. So the rows may run together if
+in successive batches, MERGE finds what earlier rows created, and a step whose functions could see
+its own writes takes one row at a time. Only DELETE first evaluates all rows. So the rows may run
+together if
 
 * what one write does is neither read nor overwritten by anything else in the inner plan, and
 * each write gets its rows in the order of the outer rows.
@@ -46,7 +48,9 @@ from rayft.graph.cypher.algebra.effects import (
     is_random,
     is_write,
     meet,
+    reach_of,
     read_by,
+    sees_own_writes,
     steps,
 )
 from rayft.graph.cypher.algebra.properties import keeps_order
@@ -88,7 +92,7 @@ def _ordered(plan: p.Plan) -> p.Plan:
         step: p.Plan = replace(plan, input=_ordered(plan.input))
     else:
         step = with_children(plan, _ordered)
-    needs_order = is_write(step) and not isinstance(step, p.Create)
+    needs_order = sees_own_writes(step) if isinstance(step, p.Create) else is_write(step)
     if needs_order and isinstance(step, p.Step) and not _keeps_order(step.input):
         return stacked([step], p.RowOrder(step.input, rows=step.input.rows))
     return step
@@ -219,6 +223,8 @@ class _Judge:
 
     def guards(self) -> tuple[p.Guard, ...] | None:
         """Return the run-time checks that allow a chunk to run as a batch; None if it never may."""
+        if any(isinstance(node, p.Delete) and sees_own_writes(node) for node in self.nodes):
+            return None
         if self._deletes_what_it_finds():
             return ()
         if _replaces(self.nodes):
@@ -248,7 +254,7 @@ class _Judge:
         """
         delete, *others = self.nodes
         finders = [node for node in others if isinstance(node, _FINDERS)]
-        if not isinstance(delete, p.Delete) or len(finders) != 1:
+        if not isinstance(delete, p.Delete) or len(finders) != 1 or reach_of(delete):
             return False
         variable = finders[0].variable
         return (
@@ -300,4 +306,4 @@ class _Judge:
 
     def _is_known(self, value: s.Expression | None) -> bool:
         """Whether a value can be computed from the outer row before the subquery runs."""
-        return free_variables(value) <= self.plain and not is_random(value)
+        return free_variables(value) <= self.plain and not is_random(value) and not reach_of(value)

@@ -86,7 +86,9 @@ def plan_pieces(
     for piece, (plan, before) in zip(reversed(pieces), reversed(planned), strict=True):
         if piece.batches is not None:
             fields = tuple(name for name in fields if name != piece.batches.status)
-        plan = rewrite_plan(plan, fields, statistics, one_row=plan is planned[0][0])
+        is_first = plan is planned[0][0]
+        ordered = not is_first and piece.batches is None  # a writing subquery keeps the order
+        plan = rewrite_plan(plan, fields, statistics, is_first, ordered)
         asked = argument_names(plan, fields)
         columns = {name: _kind(before[name]) for name in before if name in asked}
         nulls: tuple[tuple[str, Kind], ...] = ()

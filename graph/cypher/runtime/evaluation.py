@@ -42,6 +42,7 @@ if TYPE_CHECKING:
 __all__ = [
     "CASE_COLUMN",
     "ENTITY_NOT_FOUND",
+    "GRAPH_PARAMETER",
     "LARGE_VALUE",
     "ROW_COLUMN",
     "BinaryNode",
@@ -81,6 +82,8 @@ _PIECE_SECONDS = 0.004
 _NOTIFICATIONS_MAX = 10
 _Row = TypeVar("_Row")
 PARAMETER_MISSING = "Neo.ClientError.Statement.ParameterMissing"
+# A function that reads the graph by itself counts as reading a parameter that holds all entities.
+GRAPH_PARAMETER = "@graph"
 ENTITY_NOT_FOUND = "Neo.ClientError.Statement.EntityNotFound"
 
 
@@ -204,6 +207,8 @@ class Context:
     notifications: list[Notification] = field(default_factory=list)
     # Makes sums and averages fail on floats, which a parallel run would round differently.
     refuses_float_sums: bool = False
+    # Whether the graph is known to stay the same during the run.
+    is_read_only: bool = False
 
     def virtual_ids(self) -> Iterator[int]:
         """The run's counter of unused ids for virtual nodes and relationships: -1, -2 and so on."""
@@ -212,6 +217,8 @@ class Context:
 
     def may_hold_entities(self, names: frozenset[str]) -> bool:
         """Whether any named parameter holds an entity, whose properties a write could change."""
+        if GRAPH_PARAMETER in names and not self.is_read_only:
+            return True
         key = has_references, names
         if key not in self.cache:
             given = [*map(self.parameters.get, names)]

@@ -169,7 +169,11 @@ def json_text(value: Any) -> str:
 
 
 @CONVERSIONS.function(
-    "apoc.convert.toJson(value :: ANY) :: STRING", "The value as JSON.", nulls=True, context=True
+    "apoc.convert.toJson(value :: ANY) :: STRING",
+    "The value as JSON.",
+    nulls=True,
+    context=True,
+    reach="nodes",
 )
 @prints
 def to_json(context: Context, value: Any) -> str:

@@ -155,6 +155,7 @@ def _first_column(context: Context, text: str, given: Parameters) -> Iterator[An
     "apoc.cypher.runFirstColumnMany(statement :: STRING, params :: MAP) :: LIST<ANY>",
     "The first column of a statement that reads, as a list.",
     context=True,
+    reach="graph",
     volatile=True,
 )
 def first_column(context: Context, text: str, given: Parameters) -> list[Any]:
@@ -165,6 +166,7 @@ def first_column(context: Context, text: str, given: Parameters) -> list[Any]:
     "apoc.cypher.runFirstColumnSingle(statement :: STRING, params :: MAP) :: ANY",
     "The first value of the first column of a statement that reads.",
     context=True,
+    reach="graph",
     volatile=True,
 )
 def first_value(context: Context, text: str, given: Parameters) -> Any:

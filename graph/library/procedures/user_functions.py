@@ -73,12 +73,14 @@ def user_function(
     most: int | None,
     call: ScalarCall,
     right: Right = Right.READ,
+    *,
+    reads_graph: bool = True,
 ) -> Function:
     """Wrap a user's function that takes ``least`` to ``most`` arguments (None: no maximum).
 
     The function is also called with null arguments.
 
-    ``right`` is checked at each call.
+    ``right`` is checked at each call. ``reads_graph`` says whether the function can run queries.
     """
     name = description.name
     called = name + FUNCTION_SUFFIX
@@ -96,6 +98,7 @@ def user_function(
         nulls=True,
         needs_context=True,
         volatile=True,
+        reach="graph" if reads_graph else None,
         description=description,
     )
 

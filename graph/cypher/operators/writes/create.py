@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
-from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids
+from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, entity_ids, slices
 from rayft.graph.cypher.operators.writes.statement_writer import (
     PropertySource,
     consume,
@@ -127,19 +127,33 @@ def _end(columns: dict[str, Vector], relationship: RelationshipTemplate, name: s
 
 
 class CreateOperator(Operator):
-    """Creates nodes, then relationships, for every row of the input."""
+    """Creates nodes, then relationships, for every row of the input.
 
-    __slots__ = ("blueprint", "input")
+    With ``each_row``, a row's entities exist before the properties of the next row are computed.
+    """
 
-    def __init__(self, input: Operator, blueprint: Blueprint) -> None:
+    __slots__ = ("blueprint", "each_row", "input")
+
+    def __init__(self, input: Operator, blueprint: Blueprint, each_row: bool) -> None:
         self.input = input
         self.blueprint = blueprint
+        self.each_row = each_row
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        step = writer_of(execution).new_step()
         chunks = consume(self.input, execution)
+        if self.each_row:
+            for number, chunk in enumerate(chunks):
+                rows = [self._created(execution, [row])[0] for row in slices(chunk, 1)]
+                chunks[number] = concat_chunks(rows) if rows else chunk
+        else:
+            self._created(execution, chunks)
+        yield from chunks
+
+    def _created(self, execution: Execution, chunks: list[Chunk]) -> list[Chunk]:
+        """Create the entities of all rows in one step, and add their columns to ``chunks``."""
+        step = writer_of(execution).new_step()
         for number, chunk in enumerate(chunks):
             execution.budget.check()
             chunks[number] = self.blueprint.build(chunk, execution, step)
         writer_of(execution).apply(step)
-        yield from chunks
+        return chunks

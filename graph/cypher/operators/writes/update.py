@@ -46,7 +46,7 @@ from rayft.graph.values.references import (
 from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["UpdateItems", "UpdateOperator", "UpdateStep", "entity_reads"]
+__all__ = ["UpdateItems", "UpdateOperator", "UpdateStep", "entity_reads", "share_entities"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,13 +76,14 @@ class UpdateItems:
 
     steps: tuple[UpdateStep, ...]
     parameters: frozenset[str] = frozenset()  # the parameters that the items read
+    each_row: bool = False  # whether a function may read entities that are not in its row
 
     def run(self, execution: Execution, chunk: Chunk) -> None:
         """Apply all items to the rows of a chunk."""
         if not self.steps or not chunk.length:
             return
-        is_given = execution.context.may_hold_entities(self.parameters)
-        for rows in _one_by_one(chunk.length) if is_given else self._waves(execution, chunk):
+        each_row = self.each_row or execution.context.may_hold_entities(self.parameters)
+        for rows in _one_by_one(chunk.length) if each_row else self._waves(execution, chunk):
             execution.budget.check()
             self._apply(execution, chunk if rows is None else chunk.take(rows, len(rows)))
 
@@ -157,6 +158,16 @@ def entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
         elif _holds_entities(vector):
             return None
     return frozenset(entities)
+
+
+def share_entities(chunk: Chunk, reads: frozenset[str], names: frozenset[str]) -> bool:
+    """Whether one row may read, in its columns ``reads``, an entity in another row's ``names``."""
+    if (read := entity_reads(chunk, reads)) == frozenset():
+        return False
+    written = entity_reads(chunk, names)
+    if read is None or written is None:
+        return True
+    return _conflict([chunk.columns[name] for name in written], [])
 
 
 def _holds_entities(vector: Vector) -> bool:
