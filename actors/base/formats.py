@@ -56,6 +56,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = [
     "BACKUP_MANIFESTS",
+    "BULK_CALLS",
     "CHECKPOINTS",
     "COMPACT_ROOTS",
     "COMPRESSED_OUTCOMES",
@@ -166,6 +167,9 @@ PACKED_CHUNKS = 8
 GRAPH_TYPES = 8
 # From this format on, the head of a checkpoint has the outcomes of transactions compressed.
 COMPRESSED_OUTCOMES = 8
+
+# From this format on, a server's actor has a method of its own for bulk data (``rpc/traffic.py``).
+BULK_CALLS = 9
 
 
 def require(needed: int, in_force: int, what: str) -> None:

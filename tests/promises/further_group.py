@@ -56,7 +56,7 @@ class FurtherGroup:
         while not self._ended.wait(SWEEP_SECONDS):
             self._server.assembly.sweep()
 
-    def send(self, peer, data):
+    def send(self, peer, data, traffic):
         raise AssertionError("a group of one has no peers")
 
     def connected(self):

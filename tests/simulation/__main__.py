@@ -21,6 +21,7 @@ from tests.simulation.simulation import (
     run_with_branches,
     run_with_checkpoints,
     run_with_databases,
+    run_with_distance,
     run_with_meetings,
     run_with_readers,
     run_with_witness,
@@ -42,6 +43,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--readers", action="store_true", help="with reader actors")
     parser.add_argument("--meetings", action="store_true", help="transactions that wait")
     parser.add_argument("--groups", action="store_true", help="moves and revocations")
+    parser.add_argument("--distance", action="store_true", help="long and thin links")
     given = parser.parse_args(arguments)
     show = print if given.trace else None
     if given.seed is not None and given.groups:
@@ -52,6 +54,7 @@ def main(arguments: list[str] | None = None) -> int:
         draw = Swarm.with_branches if given.branches else draw
         draw = Swarm.with_readers if given.readers else draw
         draw = Swarm.with_meetings if given.meetings else draw
+        draw = Swarm.with_distance if given.distance else draw
         return _one(run_seed(given.seed, Options(draw(given.seed) if draw else None, show)))
     run = run_with_databases if given.databases else run_with_witness if given.witness else run_seed
     run = run_with_checkpoints if given.checkpoints else run
@@ -59,6 +62,7 @@ def main(arguments: list[str] | None = None) -> int:
     run = run_with_readers if given.readers else run
     run = run_with_meetings if given.meetings else run
     run = run_with_groups if given.groups else run
+    run = run_with_distance if given.distance else run
     return _many(run, given.first, given.seeds, given.jobs)
 
 
@@ -112,6 +116,7 @@ def report(result: Result) -> str:
     kind = " --meetings" if result.swarm.meetings else kind
     kind = " --readers" if result.swarm.readers else kind
     kind = " --groups" if result.swarm.groups else kind
+    kind = " --distance" if result.swarm.round_trip_us else kind
     return (
         f"seed {result.seed} failed, {result.failure.kind}: {result.failure.check}\n"
         f"    {result.failure.text}\n"

@@ -63,7 +63,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
-from tests.simulation import lock_mutations, reader_mutations
+from tests.simulation import link_mutations, lock_mutations, reader_mutations
 from tests.simulation.groups import mutations as group_mutations
 from tests.simulation.groups.run import run_with_groups
 from tests.simulation.process import Process
@@ -74,6 +74,7 @@ from tests.simulation.simulation import (
     run_with_checkpoints,
     run_with_damage,
     run_with_databases,
+    run_with_distance,
     run_with_meetings,
     run_with_readers,
     run_with_stalls,
@@ -849,6 +850,10 @@ _ALL = (
     *(
         Mutation(patch, str(patch.__doc__), "any change across two logs", run=run_with_groups)
         for patch in group_mutations.PATCHES
+    ),
+    *(
+        Mutation(patch, str(patch.__doc__), "Rayft 0.7.0", quick=True, run=run_with_distance)
+        for patch in link_mutations.PATCHES
     ),
 )
 

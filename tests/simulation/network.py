@@ -4,6 +4,10 @@ Messages between servers may be lost, doubled, delayed and overtake one another.
 and a server there is a connection: messages keep their order, and wait while the link is cut. If it
 stays cut for long the connection breaks, with all that waited; both ends notice, and look for one
 another again. A *clogged* link holds everything and lets it go in one burst.
+
+In some runs, links have a length and a bandwidth. A message then waits for all earlier bytes of its
+own connection. The bytes of other connections delay it only by the link's queue, since their
+senders keep what the queue cannot take.
 """
 
 from __future__ import annotations
@@ -12,7 +16,9 @@ import zlib
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
+from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.raft.messages import Unreachable
+from tests.simulation.world import US
 
 if TYPE_CHECKING:
     from tests.simulation.process import Process
@@ -35,11 +41,15 @@ class Network:
         self._waiting: dict[tuple[int, int], list[Callable[[], None]]] = {}
         self._cuts = 0
         self._last_us: dict[tuple[int, int, int], int] = {}
+        # When each link, and each connection on it, has sent all the bytes that it was given.
+        self._link_free_us: dict[tuple[int, int], int] = {}
+        self._connection_free_us: dict[tuple[int, int, Traffic], int] = {}
+        self._arrival_us: dict[tuple[int, int, Traffic], int] = {}  # of a connection's last message
         self.calm = False  # no chance any more, only delays
 
     # ----------------------------------------------------------------- messages
 
-    def send(self, source: Process, target: Process, data: bytes) -> None:
+    def send(self, source: Process, target: Process, data: bytes, traffic: Traffic) -> None:
         """A message of one server to another, with all that can become of it."""
         world, swarm = self._world, self._world.swarm
         random, count = world.random, world.trace.count
@@ -53,7 +63,10 @@ class Network:
                 count["duplication"] += 1
                 copies = 2
         for _ in range(copies):
-            self._convey(link, lambda: target.deliver(data), self._delay_us())
+            delay_us = self._delay_us()
+            if swarm.link_bytes_per_second and link not in self.blocked:
+                delay_us = self._transmit(link, traffic, len(data), delay_us)
+            self._convey(link, lambda: target.deliver(data), delay_us)
         if link in self.blocked and random.random() < UNREACHABLE:
             count["unreachable"] += 1
             source.post(Unreachable(target.host.id))
@@ -70,6 +83,7 @@ class Network:
             return
         now_us = self._world.scheduler.now_us
         delay_us = self._delay_us() // 10 if channel else self._delay_us()
+        delay_us += self._world.swarm.round_trip_us // 2
         when_us = max(now_us + delay_us, self._last_us.get(way, 0))
         self._last_us[way] = when_us
 
@@ -80,6 +94,22 @@ class Network:
                 action()
 
         self._convey(link, arrive, when_us - now_us, connected=True)
+
+    def _transmit(self, link: tuple[int, int], traffic: Traffic, size: int, jitter_us: int) -> int:
+        """Put a message on a link's connection, and return the microseconds until it arrives."""
+        swarm, now_us = self._world.swarm, self._world.scheduler.now_us
+        connection = (*link, traffic)
+        busy_us = size * US // swarm.link_bytes_per_second
+        after_all_us = max(now_us, self._link_free_us.get(link, 0))
+        after_own_us = self._connection_free_us.get(connection, 0)
+        start_us = max(after_own_us, min(after_all_us, now_us + swarm.link_queue_us))
+        self._link_free_us[link] = after_all_us + busy_us
+        self._connection_free_us[connection] = start_us + busy_us
+        arrival_us = start_us + busy_us + swarm.round_trip_us // 2 + jitter_us
+        if self.calm:  # a connection that does not break keeps the order
+            arrival_us = max(arrival_us, self._arrival_us.get(connection, 0))
+            self._arrival_us[connection] = arrival_us
+        return arrival_us - now_us
 
     def _delay_us(self) -> int:
         world, swarm = self._world, self._world.swarm

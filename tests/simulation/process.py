@@ -24,6 +24,7 @@ from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendNote
 from rayft.actors.database.rpc.pulse import Beat
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import KeepCatalog, RaftInfo, Request
+from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import GatewayMet, PeerMet
 from rayft.actors.database.server.assembly import Assembly, ServerEnvironment
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox
@@ -91,10 +92,10 @@ class _Links:
         self.peers: dict[int, Process] = {}
         self.gateways: dict[int, SimulatedGateway] = {}
 
-    def send(self, peer: int, data: bytes) -> None:
+    def send(self, peer: int, data: bytes, traffic: Traffic) -> None:
         other = self.peers.get(peer)
         if other is not None:
-            self._process.world.network.send(self._process, other, data)
+            self._process.world.network.send(self._process, other, data, traffic)
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
         known = self.gateways.get(gateway)

@@ -2,7 +2,8 @@
 
     phase 1, safety       clients work while everything fails that the swarm promised to fail
     phase 2, liveness     all is healed; within a bound a leader serves and all servers agree;
-                          in some runs, servers then stall (``stalls.py``)
+                          in some runs, links are then loaded (``load.py``), and servers stall
+                          (``stalls.py``)
     phase 3, durability   the power goes everywhere; what is on the disks must be all that was
                           acknowledged and nothing that was refused
 
@@ -34,6 +35,7 @@ from tests.simulation.checks import Checks
 from tests.simulation.clients import Clients
 from tests.simulation.gateway import SimulatedGateway
 from tests.simulation.host import Host
+from tests.simulation.load import check_load
 from tests.simulation.loop import SimulatedLoop
 from tests.simulation.nemesis import Nemesis
 from tests.simulation.network import Network
@@ -52,6 +54,7 @@ __all__ = [
     "run_with_checkpoints",
     "run_with_damage",
     "run_with_databases",
+    "run_with_distance",
     "run_with_log_damage",
     "run_with_meetings",
     "run_with_stalls",
@@ -62,6 +65,7 @@ NOTICE_US = 15_000  # from the death of a process to its notice (measured)
 INTRODUCTION_US = 5_000
 INTRODUCTION_RETRY_US = 100_000
 EXTENSION_US = 8_000_000  # for promised faults that wait for their occasion
+EXTENSION_ROUND_TRIPS = 300
 HEALED_ELECTIONS = 40  # longest election time-outs until all must agree again
 
 
@@ -230,6 +234,9 @@ class World:
         self.nemesis.start()
         self._phase_safety()
         self._phase_liveness()
+        if self.swarm.link_bytes_per_second:
+            check_load(self)
+            self._converge("after the load")
         if self.swarm.stalls:
             check_stalls(self)
         self._phase_durability()
@@ -244,7 +251,8 @@ class World:
         self._until(end_us)
         if self.nemesis.pending():
             self.nemesis.only_what_is_missing()
-            self._until(end_us + EXTENSION_US, lambda: not self.nemesis.pending())
+            extension_us = EXTENSION_US + EXTENSION_ROUND_TRIPS * self.swarm.round_trip_us
+            self._until(end_us + extension_us, lambda: not self.nemesis.pending())
         self.nemesis.check_coverage()
 
     def _phase_liveness(self) -> None:
@@ -323,9 +331,10 @@ class World:
 @contextmanager
 def _tuned(swarm: Swarm) -> Any:
     """Constants of the product that are small in a simulation, so that their limits are met."""
+    part_bytes = 24 if swarm.fragment_bytes > 1_000 else 140
     tuned = [
         (log_commands, "FRAGMENT_BYTES", swarm.fragment_bytes),
-        (limits, "STAGED_PART_BYTES", 24 if swarm.fragment_bytes > 1_000 else 140),
+        (limits, "STAGED_PART_BYTES", 4_000 if swarm.link_bytes_per_second else part_bytes),
         (limits, "OPEN_DATABASES_MIN", 0),
         (limits, "DATABASE_IDLE_SECONDS", 0.02),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
@@ -397,6 +406,11 @@ def run_with_witness(seed: int) -> Result:
 def run_with_databases(seed: int) -> Result:
     """Run a seed with databases that are created, replaced and dropped."""
     return run_seed(seed, Options(swarm=Swarm.with_databases(seed)))
+
+
+def run_with_distance(seed: int) -> Result:
+    """Run a seed on long and thin links."""
+    return run_seed(seed, Options(swarm=Swarm.with_distance(seed)))
 
 
 def run_with_meetings(seed: int) -> Result:

@@ -54,6 +54,19 @@ EVEN_SKEW = 100
 # How likely a run is an upgrade (``actors/base/formats.py``).
 UPGRADES = 0.3
 
+# The options that grow with the election time-out when hosts are far apart.
+_SCALED_TIMES = (
+    "duration_us",
+    "election_timeout_min_ms",
+    "election_timeout_max_ms",
+    "heartbeat_interval_ms",
+    "read_lease_ms",
+    "replication_timeout_ms",
+    "request_timeout_ms",
+    "restart_us",
+    "think_us",
+)
+
 
 @dataclass(frozen=True)
 class Swarm:
@@ -106,6 +119,10 @@ class Swarm:
     log_damage: bool = False  # bits flip only in logs, and again once the last one is repaired
     readers: int = 0  # of each server (``readers.py``)
     groups: bool = False  # the run is one of ``groups/run.py``
+    # The links between hosts (``network.py``). With a bandwidth, ``load.py`` has a phase.
+    round_trip_us: int = 0
+    link_bytes_per_second: int = 0  # 0: no limit
+    link_queue_us: int = 0
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:
@@ -176,6 +193,25 @@ class Swarm:
     def with_witness(cls, seed: int) -> Swarm:
         """As that seed draws it, with two servers and a witness."""
         return replace(cls.draw(Random(seed)), servers=3, upgrades=False, witness=True)
+
+    @classmethod
+    def with_distance(cls, seed: int) -> Swarm:
+        """As that seed draws it, with long and thin links, and with time-outs that suit them."""
+        random = Random(seed)
+        swarm = cls.draw(random)
+        round_trip_ms = random.choice((2, 20, 40, 100, 300))
+        # The default time-out of 750 ms is two and a half of the longest round trips.
+        scale = max(1.0, 2.5 * round_trip_ms / swarm.election_timeout_min_ms)
+        times = {name: int(getattr(swarm, name) * scale) for name in _SCALED_TIMES}
+        swarm = replace(swarm, **times)
+        timeout_ms = swarm.election_timeout_max_ms
+        return replace(
+            swarm,
+            request_timeout_ms=max(swarm.request_timeout_ms, 6 * round_trip_ms),
+            round_trip_us=round_trip_ms * 1_000,
+            link_bytes_per_second=random.choice((30_000, 100_000)) * 1_000 // timeout_ms,
+            link_queue_us=random.choice((0, 20, 50)) * timeout_ms,
+        )
 
     @classmethod
     def with_stalls(cls, seed: int) -> Swarm:

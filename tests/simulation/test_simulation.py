@@ -23,6 +23,7 @@ from tests.simulation.simulation import (
     run_seed,
     run_with_branches,
     run_with_checkpoints,
+    run_with_distance,
     run_with_log_damage,
     run_with_readers,
     run_with_witness,
@@ -66,6 +67,14 @@ def test_seeds_with_many_checkpoints(processes: Any) -> None:
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("checkpoints that merge") for result in results)
+
+
+@pytest.mark.extended
+def test_seeds_at_a_distance(processes: Any) -> None:
+    results = list(processes.imap(run_with_distance, range(4)))
+    for result in results:
+        assert result.failure is None, report(result)
+    assert any(result.count.get("loads") for result in results)
 
 
 @pytest.mark.extended

@@ -145,7 +145,7 @@ class Steps(LittleCluster):
         self._indent = "  "
         return True
 
-    def _send(self, server: Server, peer: int, data: bytes) -> None:
+    def _send(self, server: Server, peer: int, data: bytes, traffic: object) -> None:
         target = self.servers[peer]
         self.say(f"sends {peer} {self._event_text(target, FromPeer(data))}")
         receive = partial(self._turns, target, partial(target.inbox.deliver, data))

@@ -1,8 +1,9 @@
 """A server's channels: direct socket connections that replace Ray calls, 50 times as fast.
 
 A server listens (``connection.py`` says where) and connects to each server that is introduced to
-it. A channel between two servers is one-way, from the server that connected. A gateway opens its
-own channel, which carries both requests and replies. After the handshake, the server loop reads the
+it, once for each kind of traffic (``traffic.py``). A channel between two servers is one-way, from
+the server that connected, and the listener treats both kinds alike. A gateway opens its own
+channel, which carries both requests and replies. After the handshake, the server loop reads the
 socket itself (``poller.py``), and puts messages into the same mailbox as Ray's threads do.
 
 Correctness does not depend on channels. Without one, Ray calls carry the messages. When one breaks,
@@ -19,6 +20,7 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Protocol
 
 from rayft.actors.base.addresses import write_host_port
@@ -48,6 +50,7 @@ from rayft.actors.database.rpc.frames import (
 from rayft.actors.database.rpc.message_order import Unacknowledged
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, lost_replies
+from rayft.actors.database.rpc.traffic import Traffic
 
 __all__ = ["Channels", "MessageReceiver", "frame_cutter"]
 
@@ -164,7 +167,8 @@ class Channels:
         self._serve_reader = serve_reader
         self._gateway_closed = gateway_closed
         self.endpoints: tuple[str, ...] = ()
-        self._peers: dict[int, Connection] = {}  # channels that this server has opened
+        # The channels that this server has opened.
+        self._peers: dict[tuple[int, Traffic], Connection] = {}
         # The secret of each server to which a channel should be kept open.
         self._wanted: dict[int, bytes] = {}
         self._gateways: dict[int, _GatewayChannel] = {}
@@ -174,9 +178,9 @@ class Channels:
 
     # ----------------------------------------------------------------- sending
 
-    def send(self, peer: int, data: bytes) -> bool:
+    def send(self, peer: int, data: bytes, traffic: Traffic) -> bool:
         """Send a message to another server. Returns False if no channel takes it."""
-        connection = self._peers.get(peer)
+        connection = self._peers.get((peer, traffic))
         return connection is not None and connection.send(encode_frame(FrameKind.PEER, 0, 0, data))
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> bool:
@@ -192,28 +196,33 @@ class Channels:
     # ----------------------------------------------------------------- connecting
 
     def connect(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
-        """Keep a channel open to the incarnation of a server that has this secret."""
+        """Keep channels open to the incarnation of a server that has this secret."""
         if not endpoints:
             return  # the peer runs a version without channels
         with self._lock:
             if self._wanted.get(peer) == secret:
                 return
             self._wanted[peer] = secret
-            earlier = self._peers.get(peer)
-        if earlier is not None:
-            earlier.close()
-        _in_thread(f"channel-to-{peer}", lambda: self._keep_connected(peer, endpoints, secret))
+            self._close_channels_to(peer)
+        for traffic in Traffic:
+            keep = partial(self._keep_connected, peer, traffic, endpoints, secret)
+            _in_thread(f"channel-to-{peer}", keep)
 
     def forget(self, peer: int) -> None:
-        """Close the channel to a server that is gone, and stop reconnecting."""
+        """Close the channels to a server that is gone, and stop reconnecting."""
         with self._lock:
             self._wanted.pop(peer, None)
-            connection = self._peers.get(peer)
-        if connection is not None:
-            connection.close()
+            self._close_channels_to(peer)
 
-    def _keep_connected(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
-        failures = 0
+    def _close_channels_to(self, peer: int) -> None:
+        for traffic in Traffic:
+            if (connection := self._peers.get((peer, traffic))) is not None:
+                connection.close()
+
+    def _keep_connected(
+        self, peer: int, traffic: Traffic, endpoints: Sequence[str], secret: bytes
+    ) -> None:
+        failures, key = 0, (peer, traffic)
         while self._wanted.get(peer) == secret:
             connection = dial(endpoints, secret, Greeting.new(CallerKind.SERVER, self._server_id))
             if connection is None:
@@ -221,20 +230,21 @@ class Channels:
                 failures += 1
                 continue
             failures = 0
-            log.info("channel open", server=peer)
+            log.info("channel open", server=peer, traffic=traffic.name.lower())
             with self._lock:
                 if self._wanted.get(peer) == secret:
-                    self._peers[peer] = connection
+                    self._peers[key] = connection
                 else:
                     connection.close()
             while connection.receive():
                 pass  # the peer sends nothing in this direction
             with self._lock:
-                if self._peers.get(peer) is connection:
-                    del self._peers[peer]
+                if self._peers.get(key) is connection:
+                    del self._peers[key]
             connection.release()
-            log.info("channel closed", server=peer)
-            if self._wanted.get(peer) == secret:
+            log.info("channel closed", server=peer, traffic=traffic.name.lower())
+            # Lost control messages are repeated anyway, but lost entries must be sent again.
+            if traffic is Traffic.BULK and self._wanted.get(peer) == secret:
                 self._mailbox.unreachable(peer)
 
     # ----------------------------------------------------------------- listening

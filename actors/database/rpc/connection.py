@@ -54,7 +54,9 @@ SILENCE_SECONDS_MAX = 3
 RECEIVE_BYTES = 64 * 1024
 # The read size during bulk transfers. It is larger because each call has to wait for the GIL.
 BULK_RECEIVE_BYTES = 2**20
-SEND_BUFFER_BYTES = 2**20
+# The send buffer of a Unix socket. That of a TCP socket is not set, because the kernel then stops
+# adapting it to the link, and on a stock Linux allows only 416 KiB for each round trip.
+UNIX_SEND_BUFFER_BYTES = 2**20
 # The maximum size of unsent data for one receiver. Beyond it, ``send`` fails.
 BACKLOG_BYTES_MAX = 64 * 2**20
 # How often the thread that waits to write checks whether the connection was closed.
@@ -99,8 +101,8 @@ def open_socket(endpoint: str) -> socket.socket | None:
 
 def tune(opened: socket.socket) -> None:
     """Set the socket options that all channels use."""
-    opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
     if opened.family not in (socket.AF_INET, socket.AF_INET6):
+        opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, UNIX_SEND_BUFFER_BYTES)
         return
     opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -19,13 +19,17 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from typing import Any
 
+import ray
 from ray.exceptions import ActorUnavailableError, RayError
 
+from rayft.actors.base import formats
 from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.codec import encode_replies
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply, lost_replies
+from rayft.actors.database.rpc.traffic import Traffic
 
 __all__ = ["FOREIGN", "LOST", "OUTDATED", "REMOVED", "Transport"]
 
@@ -39,6 +43,9 @@ SWEEP_SECONDS = 10.0
 # than the other.
 KEPT_SECONDS = 180.0
 KEPT_BYTES_MAX = 16 * 2**20
+# All Ray calls to one actor share a connection, so larger bulk messages go through the object
+# store, which has connections of its own.
+INLINE_BYTES_MAX = 16 * 1024
 
 # Why a server is refused: it was removed from the cluster; it comes without the data directory that
 # it had; it belongs to another cluster; its version cannot read the log. Every reason except
@@ -89,11 +96,16 @@ def _size(reply: Reply) -> int:
     return len(reply.head) + len(reply.body) + len(reply.tail) + 64
 
 
+def _has_bulk_queue(peer: Introduction) -> bool:
+    return peer.format >= formats.BULK_CALLS and not isinstance(peer.handle, RemoteActor)
+
+
 class Transport:
     """Sends a server's messages to peers and gateways, and notices when they end.
 
     Any thread may call ``send``, ``reply`` and ``announce``. The transport opens channels to other
-    servers only if ``dials`` is True. Gateways decide for themselves whether to open one.
+    servers of its Ray cluster only if ``dials`` is True. Gateways decide for themselves whether to
+    open one.
     """
 
     def __init__(
@@ -156,7 +168,9 @@ class Transport:
                 kept = self._kept.take(newcomer.key)
             self._looks[self._future(newcomer.handle.describe.remote())] = newcomer
         log.info("met", kind=newcomer.kind, id=newcomer.server_id, life=newcomer.incarnation)
-        if self._dials and self._channels is not None and newcomer.kind == "server":
+        # Calls to another Ray cluster would go to the same port, but all on one connection.
+        dials = self._dials or isinstance(newcomer.handle, RemoteActor)
+        if dials and self._channels is not None and newcomer.kind == "server":
             self._channels.connect(newcomer.server_id, newcomer.endpoints, newcomer.secret)
         for replies in kept:
             self.reply(newcomer.key, replies)
@@ -167,14 +181,18 @@ class Transport:
         with self._lock:
             return [one for one in self._gateways.values() if one.server_id == self._server_id]
 
-    def send(self, peer: int, data: bytes) -> None:
-        if self._channels is not None and self._channels.send(peer, data):
+    def send(self, peer: int, data: bytes, traffic: Traffic) -> None:
+        if self._channels is not None and self._channels.send(peer, data, traffic):
             return
         known = self._peers.get(peer)
         if known is None:
             return
         try:
-            known.handle.deliver.remote(data)
+            if traffic is Traffic.BULK and _has_bulk_queue(known):
+                argument = data if len(data) <= INLINE_BYTES_MAX else ray.put(data)
+                known.handle.deliver_bulk.remote(argument)
+            else:
+                known.handle.deliver.remote(data)
         except RayError:
             self._on_unreachable(peer)
 

@@ -38,6 +38,7 @@ from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, Send
 from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import EraseDeletedData, Request
+from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import Administrator, GatewayGone
 from rayft.actors.database.server.dispatch import Dispatcher
 from rayft.actors.database.server.event_loop import RaftServer
@@ -98,7 +99,7 @@ class OpenDataDirectory(Protocol):
 class ServerLinks(Protocol):
     """Sends to other servers and to gateways without blocking, as ``transport.Transport`` does."""
 
-    def send(self, peer: int, data: bytes) -> None: ...
+    def send(self, peer: int, data: bytes, traffic: Traffic) -> None: ...
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None: ...
 

@@ -30,6 +30,7 @@ from rayft.actors.database.rpc.peer_messages import (
     encode_note,
     is_note,
 )
+from rayft.actors.database.rpc.traffic import Traffic, traffic_of
 from rayft.actors.database.server.administration_server import (
     Administrator,
     AdministratorEvent,
@@ -160,7 +161,7 @@ class Machine(Protocol):
 class PeerNetwork(Protocol):
     """The server loop's interface for sending to other servers. Messages may be lost."""
 
-    def send(self, peer: int, data: bytes) -> None: ...
+    def send(self, peer: int, data: bytes, traffic: Traffic) -> None: ...
 
 
 class RaftServer:
@@ -346,7 +347,7 @@ class RaftServer:
     def _send_note(self, peer: int, note: Note) -> None:
         if isinstance(note, FreshnessAsked):  # the term must be current at the time of sending
             note = replace(note, term=self.core.term & TERM_MASK)
-        self._network.send(peer, self._sender.seal([encode_note(note)]))
+        self._network.send(peer, self._sender.seal([encode_note(note)]), traffic_of(note))
 
     def _propose(self, proposal: WriteProposal) -> None:
         if proposal.generation == self._refused_generation:
@@ -450,9 +451,19 @@ class RaftServer:
             self._send(messages)
 
     def _send(self, messages: Sequence[PeerMessage]) -> None:
-        """Send messages to peers, all for one peer in one envelope."""
-        by_peer: dict[int, list[bytes]] = {}
+        """Send each bulk message in an envelope of its own, and a peer's other messages in one.
+
+        So a receiver can work on one bulk message while the next ones are on their way.
+        """
+        network, seal = self._network, self._sender.seal
+        control: dict[int, list[bytes]] = {}
+        bulk: list[PeerMessage] = []
         for message in messages:
-            by_peer.setdefault(message.receiver, []).append(codec.encode(message))
-        for peer, encoded in by_peer.items():
-            self._network.send(peer, self._sender.seal(encoded))
+            if traffic_of(message) is Traffic.BULK:
+                bulk.append(message)
+            else:
+                control.setdefault(message.receiver, []).append(codec.encode(message))
+        for peer, encoded in control.items():
+            network.send(peer, seal(encoded), Traffic.CONTROL)
+        for message in bulk:
+            network.send(message.receiver, seal([codec.encode(message)]), Traffic.BULK)

@@ -2,15 +2,16 @@
 
 Everything reaches the server as an actor call that only puts something into a queue and returns:
 
-    deliver    messages of other servers          own thread, so that they never wait for clients
-    submit     requests of gateways               parsed and sorted (``dispatch.py``)
-    tick       the server loop's own, when the core's deadline has come
-    introduce  a new server or gateway, or a new incarnation of one
-    watch      returns when the server stops; ends in an error when its process dies
-    refused    a member says that this server must not take part, and why
+    deliver       messages of other servers    own thread, so that they never wait for clients
+    deliver_bulk  their entries and snapshots  own queue, so that heartbeats never wait for them
+    submit        requests of gateways         parsed and sorted (``dispatch.py``)
+    tick          the server loop's own, when the core's deadline has come
+    introduce     a new server or gateway, or a new incarnation of one
+    watch         returns when the server stops; ends in an error when its process dies
+    refused       a member says that this server must not take part, and why
 
-All of the first three go into the same ``Mailbox``. Without ``--transport=ray``, the first
-two get there through channels (``actors/database/rpc/channels.py``), and the timer needs no call.
+All of the first four go into the same ``Mailbox``. Without ``--transport=ray``, the first
+three get there through channels (``actors/database/rpc/channels.py``), and the timer needs no call.
 
 Calls between servers are one-way: nobody waits for an answer, and a message that is lost is sent
 again by Raft.
@@ -51,6 +52,12 @@ class ServerActor:
     @ray.method(concurrency_group="peer", num_returns=0)
     def deliver(self, data: bytes) -> None:
         """Queue the messages of another server."""
+        self._process.deliver(data)
+
+    # Ray orders calls within a concurrency group, so a call here holds up none of ``deliver``.
+    @ray.method(concurrency_group="bulk", num_returns=0)
+    def deliver_bulk(self, data: bytes) -> None:
+        """Queue a message of another server that may be large."""
         self._process.deliver(data)
 
     # Runs in the thread of ``deliver``, so that a heartbeat that arrived earlier is handled first.

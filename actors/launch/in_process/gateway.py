@@ -38,6 +38,7 @@ from rayft.actors.database.gateway.frontend import Frontend
 from rayft.actors.database.gateway.security.handle_access import is_ours
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import GatewayMet
 from rayft.actors.database.server.info import server_status
 from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer
@@ -167,7 +168,7 @@ class InProcessGateway:
 
     # ----------------------------------------------------------- assembly.ServerLinks
 
-    def send(self, peer: int, data: bytes) -> None:
+    def send(self, peer: int, data: bytes, traffic: Traffic) -> None:
         raise AssertionError("a cluster of one has no peers")
 
     def connected(self) -> tuple[tuple[int, int], ...]:

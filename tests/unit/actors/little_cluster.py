@@ -197,7 +197,7 @@ class Server:
 
     # ----------------------------------------------------------- assembly.ServerLinks
 
-    def send(self, peer: int, data: bytes) -> None:
+    def send(self, peer: int, data: bytes, traffic: object) -> None:
         self.cluster.wire.append((self.id, peer, data))
 
     def reply(self, gateway: int, replies: Sequence[Reply]) -> None:

@@ -27,6 +27,7 @@ from rayft.actors.database.rpc.frames import (
     encode_frame,
 )
 from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.traffic import Traffic
 
 GATEWAY = 77
 
@@ -123,16 +124,30 @@ def _answers(server: Server) -> bool:
 def test_servers_send_one_way_each_and_find_each_other_again(server: Server) -> None:
     other = Server(2)
     other.channels.connect(1, server.channels.endpoints[-1:], server.channels.secret)
-    eventually(lambda: other.channels.send(1, b"first"))
+    eventually(lambda: len(other.channels._peers) == len(Traffic))
+    assert other.channels.send(1, b"first", Traffic.BULK)
     large = bytes(range(256)) * 40_000
-    assert other.channels.send(1, large)
+    assert other.channels.send(1, large, Traffic.BULK)
     eventually(lambda: server.mailbox.delivered == [b"first", large])
-    other.channels._peers[1].close()
+    other.channels._peers[1, Traffic.BULK].close()
     eventually(lambda: other.mailbox.lost_sight == [1])
-    eventually(lambda: other.channels.send(1, b"again"))
+    eventually(lambda: other.channels.send(1, b"again", Traffic.BULK))
     eventually(lambda: server.mailbox.delivered[-1] == b"again")
     other.channels.forget(1)
-    eventually(lambda: not other.channels.send(1, b"never"))
+    eventually(lambda: not other.channels.send(1, b"never", Traffic.BULK))
+
+
+def test_a_heartbeat_passes_bulk_data_that_is_stuck(server: Server) -> None:
+    other = Server(2)
+    other.channels.connect(1, server.channels.endpoints[-1:], server.channels.secret)
+    eventually(lambda: len(other.channels._peers) == len(Traffic))
+    stuck, large = other.channels._peers[1, Traffic.BULK], bytes(2**20)
+    stuck._writer = threading.Thread()  # so the backlog is never written
+    stuck._backlog.append(memoryview(b""))
+    assert other.channels.send(1, large, Traffic.BULK)
+    assert other.channels.send(1, b"heartbeat", Traffic.CONTROL)
+    eventually(lambda: server.mailbox.delivered == [b"heartbeat"])
+    other.channels.forget(1)
 
 
 def test_a_gateway_asks_and_is_answered(server: Server) -> None:
@@ -255,11 +270,12 @@ def test_who_says_nothing_is_turned_out(server: Server, monkeypatch: pytest.Monk
 def test_threads_that_send_at_once_do_not_mix_their_messages(server: Server) -> None:
     other = Server(2)
     other.channels.connect(1, server.channels.endpoints[-1:], server.channels.secret)
-    eventually(lambda: other.channels.send(1, b""))
+    eventually(lambda: len(other.channels._peers) == len(Traffic))
+    other.channels.send(1, b"", Traffic.BULK)
 
     def send(letter: int) -> None:
         for _ in range(50):
-            assert other.channels.send(1, bytes([letter]) * 30_000)
+            assert other.channels.send(1, bytes([letter]) * 30_000, Traffic.BULK)
 
     threads = [threading.Thread(target=send, args=(letter,)) for letter in b"abcd"]
     for thread in threads:

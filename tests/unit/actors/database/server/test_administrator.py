@@ -92,7 +92,7 @@ class Node:
 
     # The ports of the server loop.
 
-    def send(self, peer: int, data: bytes) -> None:
+    def send(self, peer: int, data: bytes, traffic: object) -> None:
         self.cluster.mail.append((self.id, peer, data))
 
     def write(self, sequence: int, *_: object) -> None:

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
+from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import Administrator
 from rayft.actors.database.server.event_loop import Event, FromPeer, RaftServer
 from rayft.actors.database.state_machine.events import ReadRequest, WriteProposal
@@ -122,14 +123,16 @@ class Node:
         self.server = RaftServer(
             core, self.log, self.machine, self, self.sender, administrator=administrator
         )
+        self.traffic: list[Traffic] = []
         self.now_ms = 0
 
     @property
     def core(self) -> RaftCore:
         return self.server.core
 
-    def send(self, peer: int, data: bytes) -> None:  # the Network port
+    def send(self, peer: int, data: bytes, traffic: Traffic) -> None:  # the Network port
         self.outbox.append((peer, data))
+        self.traffic.append(traffic)
 
     def advance(self, *events: Event) -> None:
         self.server.advance(events, self.now_ms)
@@ -441,14 +444,17 @@ def test_a_lost_leadership_refuses_a_generation_once() -> None:
 # --- Messages -------------------------------------------------------------------------------------
 
 
-def test_messages_to_one_peer_travel_together() -> None:
+def test_entries_travel_apart_from_heartbeats_and_one_message_at_a_time() -> None:
     cluster = Cluster()
     leader = cluster.elect(1)
     leader.tick()
     leader.sent()
-    leader.advance(leader.propose(1, b"a"), leader.propose(2, b"b"), ReadRequest(1))
-    peers = [peer for peer, _ in leader.outbox]
-    assert sorted(peers) == sorted(set(peers))
+    leader.traffic.clear()
+    large = bytes(200_000)
+    leader.advance(leader.propose(1, large), leader.propose(2, large), ReadRequest(1))
+    sent = zip(leader.outbox, leader.traffic, strict=True)
+    sizes = [(traffic, len(data) // len(large)) for (peer, data), traffic in sent if peer == 2]
+    assert sizes == [(Traffic.CONTROL, 0), (Traffic.BULK, 1), (Traffic.BULK, 1)]
 
 
 def test_noise_and_strangers_are_dropped() -> None:

@@ -1,0 +1,32 @@
+"""The two kinds of traffic between servers, which never wait for each other.
+
+A follower that hears no heartbeat starts an election, and a megabyte can take seconds on a thin or
+lossy link. So each kind has a connection of its own, or a queue of its own with Ray's calls. The
+type of a message decides its kind, and its size does not: messages of one stream keep their order.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+
+from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.rpc.peer_messages import ImageChunk, Note
+from rayft.actors.database.rpc.repair_messages import BlocksFound
+from rayft.actors.raft.messages import Append, PeerMessage, SnapshotChunk
+
+__all__ = ["Traffic", "traffic_of"]
+
+
+class Traffic(IntEnum):
+    """The kind of a message to another server."""
+
+    CONTROL = 0  # heartbeats, votes, confirmations of reads, acknowledgements
+    BULK = 1  # log entries, snapshots, blocks, the parts of parallel reads
+
+
+_BULK_TYPES = frozenset({Append, SnapshotChunk, ImageChunk, BlocksFound, PartNote})
+
+
+def traffic_of(message: PeerMessage | Note) -> Traffic:
+    """The kind of traffic that carries a message."""
+    return Traffic.BULK if type(message) in _BULK_TYPES else Traffic.CONTROL
