@@ -62,6 +62,10 @@ class CoreConfig:
     pending_reads_max: int = 16_384
     # The lease that followers grant the leader with each read round (``lease.py``); 0 for none.
     read_lease_ms: int = 0
+    # The limit up to which the lease grows with the round trip. It is 0 if the lease is fixed.
+    read_lease_max_ms: int = 0
+    # A majority is distant if its round trip takes at least this long. Only then the lease grows.
+    distant_round_trip_ms: int = 10
     # The limit on concurrent heartbeat rounds that confirm reads. Later reads wait for the next
     # round.
     read_rounds_max: int = 2

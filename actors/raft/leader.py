@@ -127,11 +127,11 @@ def _start_round(state: State, leadership: Leadership, read_rounds_max: int) -> 
     """Send a heartbeat with a new context to every follower, and let it confirm queued reads."""
     state.context_counter += 1
     leadership.context = state.context_counter
-    lease_ms = 0
-    if _may_start_reads(state, leadership, read_rounds_max):
+    has_reads = _may_start_reads(state, leadership, read_rounds_max)
+    if has_reads:
         leadership.reads.start_batch(leadership.context, state.log.commit_index)
         _confirm_reads(state, leadership)
-        lease_ms = lease.wanted_ms(state, leadership)
+    lease_ms = lease.wanted_ms(state, leadership, has_reads=has_reads)
     for progress in leadership.progress.values():
         progress.round_trip.sent(leadership.context, state.now_ms)
         _send_heartbeat(state, progress, leadership.context, answer=True, lease_ms=lease_ms)

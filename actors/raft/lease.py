@@ -1,9 +1,14 @@
 """Leader leases: after a heartbeat round has confirmed reads, later reads briefly need no round.
 
 A follower that answers such a round promises to vote for nobody else, itself included, for
-``read_lease_ms``. While the promises of a majority last, no other leader can be elected, so this
-leader's commit index covers all acknowledged writes. The leader requests promises only when it has
-reads. So in a cluster without reads, leases do not delay a failover.
+the time that the leader asks for. While the promises of a majority last, no other leader can be
+elected, so this leader's commit index covers all acknowledged writes.
+
+* **Among near hosts** the lease is ``read_lease_ms``, and the leader requests promises only when it
+  has reads. So in a cluster without reads, leases do not delay a failover.
+* **Among distant hosts** such a lease would expire on its way. If ``read_lease_max_ms`` allows it,
+  every heartbeat asks for a lease that lasts until the next heartbeat is answered. So no read waits
+  for a round, but an election after the leader's death waits for the last promise.
 
 Clocks need not agree, but they must run about equally fast. The leader counts from before it asked
 and uses three quarters of what was promised; the follower counts from when it was asked. So reads
@@ -12,7 +17,8 @@ clock must also run while a host sleeps (``actors/base/clock.py``).
 
 Two events need special care:
 
-* **a restart.** A server that has just started assumes that it gave a promise before it stopped.
+* **a restart.** A server that has just started assumes that it gave the longest possible promise
+  before it stopped.
 * **a transfer of leadership.** An election that the leader itself wants ignores promises. So the
   leader gives up its lease first, and uses no new one until it has committed an entry that was
   appended after the transfer began. From then on, the requested election cannot be won.
@@ -20,6 +26,10 @@ Two events need special care:
 
 from __future__ import annotations
 
+from operator import attrgetter
+
+from rayft.actors.raft.quorum import majority
+from rayft.actors.raft.round_trip import RoundTrip
 from rayft.actors.raft.state import Leadership, State
 
 __all__ = [
@@ -39,14 +49,34 @@ _ROUNDING_MS = 2
 # The leader
 
 
-def wanted_ms(state: State, leadership: Leadership) -> int:
-    """The lease duration that a read round requests from followers; 0 for none.
+def wanted_ms(state: State, leadership: Leadership, *, has_reads: bool) -> int:
+    """The lease duration that a round of heartbeats requests from followers; 0 for none.
 
     A witness requests no lease, since it hands leadership over as soon as it can.
     """
     if leadership.handover is not None or state.is_witness:
         return 0
-    return state.config.read_lease_ms
+    config = state.config
+    round_trip = _majority_round_trip(state, leadership) if config.read_lease_max_ms else None
+    if round_trip is None or round_trip.min_ms < config.distant_round_trip_ms:
+        return config.read_lease_ms if has_reads else 0
+    # The leader uses three quarters of this, which leaves half of the sum for delays.
+    grown_ms = 2 * (config.heartbeat_interval_ms + int(round_trip.smoothed_ms))
+    return max(config.read_lease_ms, min(grown_ms, config.read_lease_max_ms))
+
+
+def _majority_round_trip(state: State, leadership: Leadership) -> RoundTrip | None:
+    """The round trip to the farthest voter of the nearest majority; None if it is not known."""
+    voters = state.membership.voters
+    needed = majority(len(voters)) - (state.id in voters)
+    followers = (leadership.progress[voter] for voter in state.other_voters)
+    round_trips = [
+        progress.round_trip
+        for progress in followers
+        if progress.round_trip.is_measured and not progress.is_silent(state.now_ms, state.config)
+    ]
+    round_trips.sort(key=attrgetter("min_ms"))
+    return round_trips[needed - 1] if 0 < needed <= len(round_trips) else None
 
 
 def relied_on_until(asked_ms: int, promised_ms: int) -> int:
@@ -80,7 +110,7 @@ def give_up(leadership: Leadership, last_index: int) -> None:
 
 def begin_promise(state: State, wanted: int) -> int:
     """Promise to elect no other leader for a while, and return for how many ms."""
-    promised = min(wanted, state.config.read_lease_ms)
+    promised = min(wanted, state.promise_max_ms)
     state.promised_until_ms = max(state.promised_until_ms, state.now_ms + promised)
     return promised
 

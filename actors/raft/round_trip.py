@@ -36,12 +36,17 @@ class RoundTrip:
         # It is 0 before the first sample.
         self._period_end_ms = 0
 
+    @property
+    def is_measured(self) -> bool:
+        """Whether any reply has been measured."""
+        return self._period_end_ms > 0
+
     def sent(self, context: int, now_ms: int) -> None:
         """Record the departure of the heartbeat of round ``context``."""
         if len(self._unanswered) < _UNANSWERED_MAX:
             self._unanswered.append((context, now_ms))
 
-    def answered(self, context: int, now_ms: int, sample_max_ms: int) -> int | None:
+    def answered(self, context: int, now_ms: int, sample_max_ms: int = 1000) -> int | None:
         """Record the reply to round ``context``, and return when that round's heartbeat left.
 
         Returns None if the departure is not known, as for a duplicate or an overtaken reply. A
@@ -58,7 +63,7 @@ class RoundTrip:
         return sent_ms
 
     def _add_sample(self, sample_ms: int, now_ms: int) -> None:
-        if not self._period_end_ms:
+        if not self.is_measured:
             self.smoothed_ms = self._period_min_ms = sample_ms
         self.smoothed_ms += _GAIN * (sample_ms - self.smoothed_ms)
         if now_ms >= self._period_end_ms:

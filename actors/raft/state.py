@@ -156,8 +156,6 @@ class State:
         self.config = config
         self.random = random
         self.now_ms = now_ms
-        # A lease promise from before the restart may still hold.
-        self.promised_until_ms = now_ms + config.read_lease_ms
         self.id = config.server_id
         self.log = RaftLog(restored, Membership.of_voters(config.voters))
         self.floor = restored.floor
@@ -165,6 +163,8 @@ class State:
         self.removed = False
         self._applied_configuration: Configuration | None = None
         self.persistence = Persistence(HardState(*restored.hard_state))
+        # A lease promise from before the restart may still hold.
+        self.promised_until_ms = now_ms + self.promise_max_ms
         self.role = Role.FOLLOWER
         self.term, self.vote = restored.hard_state
         if self.term < self.log.last_term:
@@ -243,6 +243,18 @@ class State:
     def is_witness(self) -> bool:
         """Whether this server has a log but no state machine, so that it should not lead."""
         return self.config.witness or self.id in self.membership.witnesses
+
+    @property
+    def promise_max_ms(self) -> int:
+        """The longest promise for a read lease that this server gives (``lease.py``).
+
+        A start waits for this time. So a server promises no grown lease as long as its disk shows
+        that it is new, or that it has always been alone.
+        """
+        config = self.config
+        if not self.persistence.durable.term or self.membership.last_used_id == self.id == 1:
+            return config.read_lease_ms
+        return max(config.read_lease_ms, config.read_lease_max_ms)
 
     def note_removal(self) -> None:
         """Check whether the applied entries have removed this server from the cluster.

@@ -95,6 +95,58 @@ def test_a_transfer_ends_the_lease_until_its_election_cannot_be_won_any_more() -
     assert reads_at_once(core)
 
 
+# Distant hosts
+
+GROWING = {"read_lease_ms": 8, "read_lease_max_ms": 75}
+
+
+def beat_until(core: RaftCore, end_ms: int, round_trips: dict[int, int], promised_max=1000):
+    """Let followers answer after their round trips. Yields each millisecond's heartbeats."""
+    replies: dict[int, list[HeartbeatReply]] = {}
+    for now_ms in range(core._state.now_ms + 1, end_ms):
+        beats = step(core, Tick(now_ms), *replies.pop(now_ms, ())).of(Heartbeat)
+        for beat in beats:
+            if beat.answer and beat.receiver in round_trips:
+                promised = min(beat.lease_ms, promised_max)
+                reply = HeartbeatReply(core.term, beat.receiver, 1, beat.context, promised)
+                replies.setdefault(now_ms + round_trips[beat.receiver], []).append(reply)
+        yield beats
+
+
+@pytest.mark.parametrize(
+    ("round_trips", "settings", "asked_ms"),
+    [
+        ({2: 20, 3: 30}, GROWING, 2 * (10 + 20)),
+        ({3: 20}, GROWING, 2 * (10 + 20)),
+        ({2: 40, 3: 40}, GROWING, 75),
+        ({2: 9, 3: 40}, GROWING, 0),
+        ({2: 20, 3: 20}, {"read_lease_ms": 8}, 0),
+    ],
+)
+def test_heartbeats_ask_for_a_lease_if_the_majority_is_distant(round_trips, settings, asked_ms):
+    core = leader(**settings)
+    beats = [beat for some in beat_until(core, 300, round_trips) for beat in some]
+    assert beats[-1].lease_ms == asked_ms
+
+
+@pytest.mark.parametrize(("promised_max", "held"), [(1000, {True}), (8, {False})])
+def test_a_distant_leader_always_has_the_lease_that_was_promised(promised_max, held):
+    core = leader(**GROWING)
+    beats = beat_until(core, 400, {2: 25, 3: 25}, promised_max)
+    leased = [core.leased_index(core._state.now_ms) >= 0 for _ in beats]
+    assert set(leased[-100:]) == held
+
+
+@pytest.mark.parametrize(
+    ("term", "voters", "longest_ms"), [(1, (1, 2, 3), 75), (0, (1, 2, 3), 8), (1, (1,), 8)]
+)
+def test_a_start_waits_for_the_longest_promise_that_the_disk_allowed(term, voters, longest_ms):
+    core = make(term=term, voters=voters, **GROWING)
+    assert core._state.promised_until_ms == longest_ms
+    core.step(Heartbeat(1, 2, 1, 0, 5, True, 500))
+    assert [reply.lease_ms for reply in core.ready().messages] == [longest_ms]
+
+
 # Who has promised
 
 

@@ -147,7 +147,7 @@ def read_without_quorum(patch: Patch) -> None:
 
 
 def follower_reads_without_quorum(patch: Patch) -> None:
-    patch.setattr(lease, "wanted_ms", lambda state, leadership: 0)  # under a lease it is right
+    patch.setattr(lease, "wanted_ms", lambda *_, **__: 0)  # under a lease it is right
     patch.setattr(leader, "_is_confirmed_by", lambda state, leadership, witness: witness > 0)
 
 

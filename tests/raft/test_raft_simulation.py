@@ -29,6 +29,8 @@ def run(seed: int, faults: Faults | None = None, duration_ms: int = DURATION_MS)
         "check_quorum": seed % 4 != 0,
         "read_lease_ms": 200 if seed % 3 else 0,
     }
+    if seed % 3 == 2:
+        settings |= {"read_lease_ms": 5, "read_lease_max_ms": 75, "distant_round_trip_ms": 1}
     cluster = Cluster(size, seed, faults, **settings)
     try:
         cluster.run(duration_ms)
