@@ -339,7 +339,7 @@ class Fleet:
     def _receive(self, link: ReaderLink, data: bytes) -> None:
         message = messages.decode_for_server(data)
         if isinstance(message, messages.IndexWanted):
-            self._find_read_index(link)
+            self._find_read_index(link, message.number)
         elif isinstance(message, messages.EntriesWanted):
             answer = partial(self._send_entries, link, message.after)
             self._machine.host.post(EntriesAsked(message.after, ENTRIES_BYTES_MAX, answer))
@@ -362,7 +362,7 @@ class Fleet:
         with suppress(CorruptionError):  # this begins the block's repair
             self._snapshots.blocks.base.read(name)
 
-    def _find_read_index(self, link: ReaderLink) -> None:
+    def _find_read_index(self, link: ReaderLink, number: int) -> None:
         """Find a read index for a reader, by running a linearizable read on this server."""
         self.post(())  # this renews the readers' lease if this server is the only voter
         now, system = self._clock(), self._machine.replica.databases.system
@@ -373,8 +373,8 @@ class Fleet:
             system,
             now,
             now + limits.LEADER_SECONDS_MAX,
-            on_view=lambda _, view: link.send(messages.IndexTold(view.index)),
-            on_reply=lambda *_: link.send(messages.IndexTold(None)),
+            on_view=lambda _, view: link.send(messages.IndexTold(number, view.index)),
+            on_reply=lambda *_: link.send(messages.IndexTold(number, None)),
         )
         self._machine.reading.submit([context])
 

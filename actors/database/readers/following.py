@@ -9,6 +9,7 @@ a message.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import count
 from math import inf
 
 from msgspec import Struct
@@ -18,7 +19,9 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.readers.board import Board, Posting
 from rayft.actors.database.readers.log_follower import LogFollower
 from rayft.actors.database.readers.messages import Entries, EntriesWanted, IndexWanted, ToServer
+from rayft.actors.database.state_machine.freshness import questions_in_flight_max
 from rayft.actors.raft.messages import Entry
+from rayft.actors.raft.round_trip import RoundTrip
 
 __all__ = ["Following", "Waiting"]
 
@@ -64,8 +67,10 @@ class Following:
         self._arrived: list[Waiting] = []
         # Requests that need a read index, and arrived after the last one was requested.
         self._unasked: list[Waiting] = []
-        # The requests that await the pending read index; None if none was requested.
-        self._asked: list[Waiting] | None = None
+        # The requests that await a read index, keyed by the number of their question.
+        self._asked: dict[int, list[Waiting]] = {}
+        self._questions = count(1)
+        self._round_trip = RoundTrip()
         self._unapplied: list[Waiting] = []
         self._is_fetching = False
         self._lacks_checkpoint = False  # the server has neither the next entries nor a checkpoint
@@ -88,9 +93,11 @@ class Following:
                 self._unapplied.append(waiting)
             else:
                 self._unasked.append(waiting)
-        if self._unasked and self._asked is None:
-            self._asked, self._unasked = self._unasked, []
-            self._send(IndexWanted())
+        if self._unasked and len(self._asked) < questions_in_flight_max(self._round_trip):
+            number = next(self._questions)
+            self._asked[number], self._unasked = self._unasked, []
+            self._round_trip.sent(number, int(now * 1000))
+            self._send(IndexWanted(number))
         if self._follower.replica.applied_index < self.committed:
             self._catch_up()
         applied, unapplied = self._follower.replica.applied_index, self._unapplied
@@ -115,9 +122,11 @@ class Following:
             self._memory.log_bytes += sum(len(entry.data) for entry in entries)
             self._changed()
 
-    def on_index(self, index: int | None) -> None:
-        """Handle the server's answer to the pending request for a read index."""
-        asked, self._asked = self._asked or [], None
+    def on_index(self, number: int, index: int | None) -> None:
+        """Handle the server's answer to a request for a read index."""
+        asked = self._asked.pop(number, [])
+        if index is not None:
+            self._round_trip.answered(number, int(self._clock() * 1000))
         self.committed = max(self.committed, index or 0)
         for waiting in asked:
             if index is None or waiting.index > self.committed:
@@ -142,7 +151,7 @@ class Following:
         self.committed, self._lacks_checkpoint = max(self.committed, committed), False
         self._open_checkpoint()
         since = self._clock() - WAIT_SECONDS_MAX
-        for queue in (self._unasked, self._asked or [], self._unapplied):
+        for queue in (self._unasked, *self._asked.values(), self._unapplied):
             late = [waiting for waiting in queue if waiting.context.received < since]
             queue[:] = [waiting for waiting in queue if waiting.context.received >= since]
             for waiting in late:

@@ -67,7 +67,9 @@ class Entries(_Message):
 
 
 class IndexWanted(_Message):
-    """A reader's request for a read index. At most one is outstanding per reader."""
+    """A reader's request for a read index. The answer repeats its ``number``."""
+
+    number: int
 
 
 class IndexTold(_Message):
@@ -76,6 +78,7 @@ class IndexTold(_Message):
     ``index`` is None if no leader has confirmed one.
     """
 
+    number: int
     index: int | None
 
 

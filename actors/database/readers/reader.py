@@ -172,7 +172,7 @@ class Reader(Keeper):
         """Act on a message of the server. Raises ``ValueError`` if it is damaged."""
         message, submit = messages.decode_for_reader(data), self._links.submit
         if isinstance(message, messages.IndexTold):
-            submit(partial(self._following.on_index, message.index))
+            submit(partial(self._following.on_index, message.number, message.index))
         elif isinstance(message, messages.Entries):
             submit(partial(self._following.on_entries, message))
         elif isinstance(message, messages.Parts):

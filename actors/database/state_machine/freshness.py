@@ -4,7 +4,8 @@ A server that does not lead cannot tell by itself whether it is behind: cut off 
 back after a while, its graph looks like any other. So it asks the leader for its read index
 (``FreshnessAsked``), and once it has applied the log up to the answer it shows everything that was
 acknowledged before this *question* was sent. One question serves all reads that are waiting at that
-time.
+time. While the leader is near, a read that arrives later waits for the answer before it asks. While
+the leader is distant, that would cost a second round trip, so several questions are in flight.
 
 Questions are numbered. A read that allows no staleness needs the answer to a question sent after
 the read arrived, from a leader that a majority has confirmed (``actors/raft/leader.py``). Such a
@@ -21,14 +22,22 @@ from math import inf
 from typing import NamedTuple
 
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold
+from rayft.actors.raft.round_trip import RoundTrip
 
-__all__ = ["Freshness"]
+__all__ = ["Freshness", "questions_in_flight_max"]
 
 # The interval after which a read index request is repeated, in case it was lost.
 ASK_SECONDS = 0.2
 # The limit on unanswered read index requests, and on answers whose index is not applied yet.
-QUESTIONS_MAX = 16
+QUESTIONS_MAX = 64
+# One more request may be in flight for each such time in the round trip to the leader.
+_MS_PER_QUESTION = 2
 _NUMBERS = 2**32
+
+
+def questions_in_flight_max(round_trip: RoundTrip) -> int:
+    """How many requests for a read index may be unanswered at a time."""
+    return min(max(round_trip.min_ms // _MS_PER_QUESTION, 1), QUESTIONS_MAX)
 
 
 class _FreshnessQuestion(NamedTuple):
@@ -57,7 +66,9 @@ class Freshness:
         # The unanswered requests, keyed by their number modulo ``_NUMBERS``.
         self._asked: dict[int, _FreshnessQuestion] = {}
         self._answered: deque[_FreshnessAnswer] = deque()  # in request order
-        self._quiet_until = -inf
+        self._round_trip = RoundTrip()
+        # The requests that were neither answered nor overtaken by a later answer, oldest first.
+        self._in_flight: deque[_FreshnessQuestion] = deque()
         self.since = -inf
         self.confirmed = 0  # the number of the newest request whose read index has been applied
 
@@ -66,11 +77,13 @@ class Freshness:
 
         Returns False if there is no leader to ask.
         """
-        now = self._clock()
-        if now < self._quiet_until:
+        now, in_flight = self._clock(), self._in_flight
+        if in_flight and now - in_flight[-1].asked >= ASK_SECONDS:
+            in_flight.clear()  # they may be lost
+        if len(in_flight) >= questions_in_flight_max(self._round_trip):
             return True
-        if self._answered:
-            newest = self._answered[-1].question
+        if in_flight or self._answered:
+            newest = in_flight[-1] if in_flight else self._answered[-1].question
             if newest.asked >= wanted and newest.number >= number:
                 return True
         question = _FreshnessQuestion(self.next_number, now)
@@ -80,19 +93,23 @@ class Freshness:
         self._asked[question.number % _NUMBERS] = question
         while len(self._asked) > QUESTIONS_MAX:
             del self._asked[next(iter(self._asked))]
-        self._quiet_until = now + ASK_SECONDS
+        in_flight.append(question)
+        self._round_trip.sent(question.number, int(now * 1000))
         return True
 
     def ask_anew(self) -> None:
         """Allow a new request for the read index at once, since the old leader may not answer."""
-        self._quiet_until = -inf
+        self._in_flight.clear()
+        self._round_trip = RoundTrip()
 
     def on_answer(self, note: FreshnessTold, applied_index: int) -> None:
         """Record the leader's read index, which counts once the log is applied up to it."""
         question = self._asked.pop(note.question, None)
         if question is None:
             return
-        self._quiet_until = -inf
+        self._round_trip.answered(question.number, int(self._clock() * 1000))
+        while self._in_flight and self._in_flight[0].number <= question.number:
+            self._in_flight.popleft()
         newest = self._answered[-1].question.number if self._answered else 0
         if len(self._answered) < QUESTIONS_MAX and question.number > newest:
             self._answered.append(_FreshnessAnswer(question, note.index))

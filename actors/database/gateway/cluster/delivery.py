@@ -571,6 +571,10 @@ class Delivery:
         The leader answers a small statement faster than that. So the read is offered to the leader
         if the leader is not busy, or if a follower would only compete with it for a processor. The
         leader declines statements that may take long, so that they do not delay writes.
+
+        An explicit transaction stays on the server that begins it. At the leader, each of its
+        statements would cost a round trip, so it is offered only to a leader that shares the
+        gateway's processors.
         """
         view = self.view
         request.linearizable = False
@@ -591,8 +595,8 @@ class Delivery:
             and request.statement is not None
             and leader in view.servers
             and (
-                (known := view.servers[leader]).waiting < LEADER_READS_MAX
-                or known.shares_processors
+                (known := view.servers[leader]).shares_processors
+                or (request.autocommit and known.waiting < LEADER_READS_MAX)
             )
         ):
             request.linearizable = request.only_if_small = True

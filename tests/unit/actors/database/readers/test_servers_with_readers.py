@@ -146,7 +146,7 @@ def test_one_read_index_serves_the_reads_that_wait_on_a_follower() -> None:
     reader.told.clear()
     reads = [cluster.begin(server, autocommit=True).send(COUNT) for _ in range(5)]
     assert [rows_of(read.result().reply) for read in reads] == [[[300]]] * 5
-    assert reader.told.count(messages.encode(messages.IndexWanted())) == 1
+    assert reader.told.count(messages.encode(messages.IndexWanted(1))) == 1
 
 
 @pytest.mark.parametrize("has_board", [True, False])
