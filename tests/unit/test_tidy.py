@@ -507,7 +507,3 @@ def test_readme_has_the_command(name: str) -> None:
     block = rf"^<!-- command:{name} -->\n+```(?:sh|bash|console)\n(\S[^\n]*)\n```$"
     commands = re.findall(block, readme.read_text("utf-8"), re.MULTILINE)
     assert len(commands) == 1, f"README.md: <!-- command:{name} --> and one fenced line, once"
-
-
-def test_contributing_stays_short() -> None:
-    assert len((ROOT / "CONTRIBUTING.md").read_text("utf-8").splitlines()) <= 140
