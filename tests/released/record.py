@@ -5,6 +5,8 @@ folder of its backups; and what that version answered in each of these states.
 ``triggers.tar.xz`` has a directory and a backup with nested values, time to live, and a trigger
 whose runs wait for room.
 ``groups.tar.xz`` has a host of two groups, whose moved database has every kind of search index.
+``typed.tar.xz`` has a directory and a backup with a closed graph type, a privilege by a property's
+value, packed chunks, and embeddings in the log.
 
 python tests/released/record.py tests/released/COMMIT
 """
@@ -98,6 +100,20 @@ SEARCHES = [
     "MATCH (b:Book) SEARCH b IN (VECTOR INDEX plots FOR [71, 1] LIMIT 2)",
 ]
 
+# The deletion thins out several chunks, which FREE MEMORY then packs.
+TYPED = [
+    "ALTER CURRENT GRAPH TYPE SET {(:Doc => {id :: INTEGER IS KEY, team :: STRING NOT NULL,"
+    " plot :: LIST<FLOAT NOT NULL>})}",
+    "ALTER CURRENT GRAPH TYPE CLOSE",
+    "UNWIND range(0, 19999) AS i CREATE (:Doc {id: i, team: ['sales', 'legal'][i / 100 % 2]})",
+    "MATCH (d:Doc) WHERE d.id % 100 > 0 DELETE d",
+    "CREATE ROLE sales",
+    "GRANT ACCESS ON DATABASE neo4j TO sales",
+    "GRANT MATCH {*} ON GRAPH neo4j FOR (d:Doc) WHERE d.team IN roles() TO sales",
+    "FREE MEMORY",
+]
+EMBED = "UNWIND $rows AS row MATCH (d:Doc {id: row.id}) SET d.plot = row.plot"
+
 
 def answers(db: rayft.Database) -> list[str]:
     """For each question, the number of its rows and their hash, in any order."""
@@ -132,12 +148,14 @@ def recording(target: Path, scratch: Path) -> Iterator[str]:
         shutil.copytree(folder, target / folder.name, ignore=ignored)
 
 
-def await_checkpoint(db: rayft.Database, scratch: Path, group: str = "") -> None:
+def await_checkpoint(
+    db: rayft.Database, scratch: Path, group: str = "", filler: str = "CREATE (:Filler)"
+) -> None:
     """Write to the log until there is a new checkpoint."""
     folder = scratch / "data" / group / "server_1/snapshots"
     before = set(folder.glob("*.snapshot"))
     for _ in range(300):
-        db.query("CREATE (:Filler)")
+        db.query(filler)
         time.sleep(0.3)
         if set(folder.glob("*.snapshot")) - before:
             return
@@ -215,7 +233,22 @@ def record_groups(target: Path, scratch: Path) -> None:
     shutil.make_archive(str(target / "groups"), "xztar", folder)
 
 
+def record_typed(target: Path, scratch: Path) -> None:
+    folder = scratch / "typed"
+    folder.mkdir()
+    with recording(folder, scratch) as address, rayft.connect(address) as db:
+        for statement in TYPED:
+            db.query(statement)
+        await_checkpoint(
+            db, scratch, filler="MERGE (d:Doc {id: 0, team: 'sales'}) SET d.plot = [rand()]"
+        )
+        rows = [{"id": i, "plot": [i / 4 + k for k in range(64)]} for i in range(0, 20000, 100)]
+        db.query(EMBED, rows=rows)
+        db.backup(folder / "typed.backup")
+    shutil.make_archive(str(target / "typed"), "xztar", folder)
+
+
 if __name__ == "__main__":
-    for part in (record, record_tenants, record_triggers, record_groups):
+    for part in (record, record_tenants, record_triggers, record_groups, record_typed):
         with tempfile.TemporaryDirectory() as directory:
             part(Path(sys.argv[1]).absolute(), Path(directory))

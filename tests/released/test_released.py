@@ -224,3 +224,21 @@ def test_runs_that_waited_in_a_release_happen_once(release, source, tmp_path) ->
         )
         assert [list(row) for row in shop.query(orders)] == [[["Riva", n], True] for n in range(4)]
         assert "IndexSeek" in str(shop.query(f"EXPLAIN {orders}").consume()["plan"])
+
+
+@pytest.mark.parametrize("source", ["directory", "backup"])
+@pytest.mark.parametrize("release", [path.parent.name for path in HERE.glob("*/typed.tar.xz")])
+def test_graph_types_packs_and_embeddings_of_a_release(release, source, tmp_path) -> None:
+    shutil.unpack_archive(HERE / release / "typed.tar.xz", tmp_path / "old")
+    with rayft.open(tmp_path / "old" if source == "directory" else None) as db:
+        if source == "backup":
+            db.restore(tmp_path / "old/typed.backup")
+        else:
+            rules = db.query("SHOW ROLE sales PRIVILEGES AS COMMANDS")
+            assert any("IN roles()" in row[0] for row in rules)
+        found = db.query("MATCH (d:Doc) RETURN d.id, d.plot ORDER BY d.id")
+        expected = [[i, [i / 4 + k for k in range(64)]] for i in range(0, 20000, 100)]
+        assert [list(row) for row in found] == expected
+        for refused in ("CREATE (:Doc {id: 1})", "CREATE (:Undeclared)"):
+            with pytest.raises(rayft.QueryError, match=r"Doc|Undeclared"):
+                db.query(refused)
