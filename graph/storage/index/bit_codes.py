@@ -111,11 +111,20 @@ def _cosine_by_differing_bits(bits: int, margin: float) -> Floats:
     return cosines
 
 
-def coarse_cosines(codes: Codes, query_code: Codes, margin: float) -> Floats:
-    """Return upper bounds of the cosines to a query, from the Hamming distances of the codes."""
+def coarse_cosines(
+    codes: Codes, query_codes: Codes, margin: float, owners: npt.NDArray[np.int64] | None = None
+) -> Floats:
+    """Return upper bounds of the cosines to a query, from the Hamming distances of the codes.
+
+    ``owners`` says with which column of ``query_codes`` each code is compared. Without it, there
+    is one column.
+    """
     step, differing = 1 + _BATCH_BYTES // (1 + codes[0].nbytes), np.zeros(codes.shape[1], np.uint16)
     for start in range(0, len(codes), step):
-        words = codes[start : start + step] ^ query_code[start : start + step, np.newaxis]
+        query_words = query_codes[start : start + step]
+        if owners is not None:
+            query_words = query_words.take(owners, axis=1, mode="clip")
+        words = codes[start : start + step] ^ query_words
         # Sum in the narrowest type that cannot overflow. NumPy 2 returns popcounts as uint8, so a
         # uint8 sum needs no conversion.
         sum_type = np.min_scalar_type(64 * len(words))

@@ -3,14 +3,16 @@
 A segment has vectors of one length. Its head has their ascending ids, and its body is one of::
 
     plain   f32 the vectors
-    coded   u64 a record for each vector; f32 the centre
+    coded   u64 a record for each vector; i64 the number of centres; f32 the centres;
+            if there are several, u16 the centre of each vector
 
-A *record* has the words of a code, a word with the vector's distance from the centre and its
+A *record* has the words of a code, a word with the vector's distance from its centre and its
 alignment, and the checksum of the stored list (``cells/heap_matrices.py``). Records are the columns
 of a matrix, as codes are.
 
-The codes (``bit_codes.py``) are those of the vectors minus the segment's own *centre*. So they stay
-accurate when all embeddings point in much the same direction, and when that direction drifts.
+The codes (``bit_codes.py``) are those of the vectors minus the nearest of the segment's own
+*centres* (``centres.py``). So they stay accurate when many embeddings point in much the same
+direction, and when that direction drifts.
 
 The *rows* of a body have the order of the ids, unless the segment has centroids (``centroids.py``).
 Its rows are then sorted into inverted lists, and the body goes on::
@@ -34,6 +36,7 @@ from rayft.graph.storage.index.bit_codes import (
     codes_of,
     rotated_directions,
 )
+from rayft.graph.storage.index.centres import nearest_centres
 from rayft.graph.storage.index.centroids import Centroids
 from rayft.graph.storage.index.segments import Segment, SegmentPage
 from rayft.graph.values.vector import IntArray
@@ -65,10 +68,14 @@ class InvertedLists(NamedTuple):
 
 
 class CodedVectors(NamedTuple):
-    """The quantized vectors of a segment. ``records`` has a column for each vector."""
+    """The quantized vectors of a segment. ``records`` has a column for each vector.
+
+    ``owners`` has the number of each vector's centre, and is empty if there is only one centre.
+    """
 
     records: Codes
-    centre: Floats
+    centres: Floats
+    owners: npt.NDArray[np.uint16]
     lists: InvertedLists
 
 
@@ -111,7 +118,7 @@ class VectorSegment(Segment):
         return self._view(self.body, self._parse_plain)
 
     def coded(self) -> CodedVectors:
-        """Return the binary codes, the centre and the inverted lists of a quantized segment."""
+        """Return the binary codes, the centres and the inverted lists of a quantized segment."""
         return self._view(self.body, self._parse_coded)
 
     def _parse_plain(self, data: memoryview) -> Floats:
@@ -119,29 +126,32 @@ class VectorSegment(Segment):
 
     def _parse_coded(self, data: memoryview) -> CodedVectors:
         words = np.frombuffer(data, np.uint64, (code_words(self.dimensions) + 2) * self.size)
-        centre = np.frombuffer(data, np.float32, self.dimensions, words.nbytes)
-        numbers = np.frombuffer(data[words.nbytes + centre.nbytes :], np.uint16)
+        count = np.frombuffer(data, np.int64, 1, words.nbytes).item()
+        rest = data[words.nbytes + 8 :]
+        centres = np.frombuffer(rest, np.float32, count * self.dimensions).reshape(count, -1)
+        numbers = np.frombuffer(rest[centres.nbytes :], np.uint16)
+        owners, numbers = np.split(numbers, [self.size if count > 1 else 0])
         lists = InvertedLists(*np.split(numbers, [self.size, 2 * self.size]))
-        return CodedVectors(words.reshape(-1, self.size), centre, lists)
+        return CodedVectors(words.reshape(-1, self.size), centres, owners, lists)
 
 
 class SegmentBuilder:
     """Builds vector segments from batches of vectors in ascending id order.
 
-    The vectors are quantized (*coded*) if ``centre`` is given, and stored as floats otherwise.
+    The vectors are quantized (*coded*) if ``centres`` is given, and stored as floats otherwise.
     Quantized segments get inverted lists if ``centroids`` is given, as (page, parsed contents).
     """
 
     def __init__(
         self,
         dimensions: int,
-        centre: Floats | None,
+        centres: Floats | None,
         centroids: tuple[SegmentPage, Centroids] | None,
     ) -> None:
         self._centroid_page = centroids[0] if centroids else None
         self._centroids = centroids[1] if centroids else None
-        self._dimensions, self._centre = dimensions, centre
-        self._rows_max = segment_rows_max(dimensions, is_coded=centre is not None)
+        self._dimensions, self._centres = dimensions, centres
+        self._rows_max = segment_rows_max(dimensions, is_coded=centres is not None)
         self._segments: list[VectorSegment] = []
         # For each batch, its ids and the result of ``_encode``.
         self._batches: list[tuple[npt.NDArray[Any], ...]] = []
@@ -165,32 +175,26 @@ class SegmentBuilder:
     def _encode(self, vectors: Floats, stored: npt.NDArray[Any]) -> tuple[npt.NDArray[Any], ...]:
         """Encode a batch.
 
-        A plain segment takes the vectors as they are. A coded segment takes their records and, if
-        it has centroids, the number of each vector's inverted list.
+        A plain segment takes the vectors as they are. A coded segment takes their records, the
+        numbers of their centres and, if it has centroids, the numbers of their inverted lists.
         """
-        if self._centre is None:
+        if self._centres is None:
             return (vectors,)
         with np.errstate(all="ignore"):  # after an overflow, searches use the exact vector
-            directions, radii = rotated_directions(vectors - self._centre)
-            # The minimum of 1 affects only a vector equal to the centre, which has no direction.
+            owners = nearest_centres(vectors, self._centres)
+            directions, radii = rotated_directions(vectors - self._centres[owners])
+            # The minimum of 1 affects only a vector equal to its centre, which has no direction.
             alignments = np.maximum(np.einsum("ij->i", np.abs(directions)), 1)
             lists = [] if self._centroids is None else [self._centroids.assign(vectors)]
         floats = np.column_stack([radii, alignments]).view(np.uint64)
         checksums = row_checksums(stored).view(np.uint64)
-        return np.column_stack([codes_of(directions).T, floats, checksums]), *lists
+        return np.column_stack([codes_of(directions).T, floats, checksums]), owners, *lists
 
     def _end_segment(self) -> None:
         ids, *arrays = (np.concatenate(each) for each in zip(*self._batches, strict=True))
         self._batches, self._rows = [], 0
-        if self._centroids is not None:
-            assert self._centre is not None, "only coded segments have centroids"
-            records, numbers = arrays
-            places = numbers.argsort(kind="stable")
-            offsets = numbers[places].searchsorted(np.arange(len(self._centroids.directions) + 1))
-            lists = np.concatenate([places, places.argsort(), offsets]).astype(np.uint16)
-            arrays = [records[places].T, self._centre, lists]
-        elif self._centre is not None:
-            arrays = [arrays[0].T, self._centre]
+        if self._centres is not None:
+            arrays = self._coded_body(self._centres, *arrays)
         head, body = ids.astype(np.int64).tobytes(), b"".join([each.tobytes() for each in arrays])
         segment = VectorSegment(
             size=len(ids),
@@ -200,8 +204,26 @@ class SegmentBuilder:
             head=SegmentPage(head),
             dictionaries=[],
             dimensions=self._dimensions,
-            is_coded=self._centre is not None,
+            is_coded=self._centres is not None,
             body=SegmentPage(body),
             centroid_page=self._centroid_page,
         )
         self._segments.append(segment)
+
+    def _coded_body(
+        self,
+        centres: Floats,
+        records: Codes,
+        owners: npt.NDArray[np.uint16],
+        list_numbers: IntArray | None = None,
+    ) -> list[npt.NDArray[Any]]:
+        """Return the arrays of a coded body, in their stored order."""
+        lists = []
+        if self._centroids is not None and list_numbers is not None:
+            places = list_numbers.argsort(kind="stable")
+            all_numbers = np.arange(len(self._centroids.directions) + 1)
+            offsets = list_numbers[places].searchsorted(all_numbers)
+            lists = [np.concatenate([places, places.argsort(), offsets]).astype(np.uint16)]
+            records, owners = records[places], owners[places]
+        count = np.array([len(centres)], np.int64)
+        return [records.T, count, centres, owners if len(centres) > 1 else owners[:0], *lists]

@@ -5,7 +5,7 @@ A vector index is a search index (``search_entries.py``) with segments of its ow
 segments are coded. ``search/nearest.py`` searches them.
 
 Codes cannot be moved to another centre, so a merge reads the vectors from the root again. The new
-segment then has no trace of a deleted vector, not even in its centre.
+segment then has no trace of a deleted vector, not even in its centres.
 
 The large segments of a large index also have inverted lists. A new segment shares the centroids of
 another while those are current, and trains new ones otherwise. Old segments keep their centroids.
@@ -29,6 +29,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.index.bit_codes import Floats
+from rayft.graph.storage.index.centres import choose_centres
 from rayft.graph.storage.index.centroids import (
     Centroids,
     ReadVectors,
@@ -71,6 +72,9 @@ _CODED_DIMENSIONS_MIN: Final = 17
 # probing.
 _LISTED_POPULATION_MIN = 262_144
 _LISTED_ROWS_MIN = 2_048
+# The centres of a large segment are chosen from one in this many of its vectors. So a cluster of a
+# few hundred vectors is noticed.
+_ROWS_PER_SAMPLE: Final = 48
 # Segments are merged when together they are this many times as large as the largest of them.
 _MERGE_RATIO: Final = 3
 # Safety margins of the distance bounds, in standard deviations (``bit_codes.py``). The first is for
@@ -94,7 +98,7 @@ class VectorIndex(SearchIndex):
     __slots__ = ("_margin", "cosine", "dimensions", "effort")
 
     # Raise the number when codes or the layout of segments change.
-    terms_version = b"vectors 2"
+    terms_version = b"vectors 3"
     batch_rows = 16_384
     has_keys = False
 
@@ -190,7 +194,7 @@ class VectorIndex(SearchIndex):
         centres, builders = self._centres(root, ids), dict[int, SegmentBuilder]()
         for length in centres:
             if len(ids) > (rows := segment_rows_max(length, is_coded=True)):
-                # Give each segment its own centre. A shared centre would retain coordinates of a
+                # Give each segment its own centres. A shared centre would retain coordinates of a
                 # vector after that vector is erased from another segment.
                 first = self._new_parts(root, ids[:rows], others)
                 return first + self._new_parts(root, ids[rows:], [*others, *first])
@@ -226,20 +230,20 @@ class VectorIndex(SearchIndex):
         return None if centroids is None else (SegmentPage(centroids.encode()), centroids)
 
     def _centres(self, root: Contents, ids: IntArray) -> dict[int, Floats]:
-        """Choose a quantization centre, the median of a sample, for each vector length.
+        """Choose the centres of the codes from a sample, for each vector length.
 
         Lengths whose vectors are not to be quantized are omitted.
         """
         if len(ids) < _CODED_ROWS_MIN or root.live_max(self) <= _EXACT_ROWS_MAX:
             return {}
         # Sample at random, because a fixed stride could miss all entities that have a vector.
-        size = min(len(ids) // 4 + 1, BATCH_ROWS)
+        size = min(len(ids) // 4 + 1, max(BATCH_ROWS, len(ids) // _ROWS_PER_SAMPLE))
         sample = np.sort(np.random.default_rng(0).choice(ids, size, replace=False))
         centres = {}
         for _, vectors, _ in self.read(root, sample):
             count, length = vectors.shape
             if count * len(ids) >= _CODED_ROWS_MIN * size and self._uses_codes(root, length):
-                centres[length] = np.sort(vectors, axis=0)[count // 2]
+                centres[length] = choose_centres(vectors)
         return centres
 
     def balanced(

@@ -7,7 +7,7 @@ down.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import accumulate, pairwise
 from math import inf
 from typing import Final, NamedTuple
@@ -15,7 +15,6 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from rayft.graph.storage.index.bit_codes import (
-    Codes,
     Floats,
     coarse_cosines,
     codes_of,
@@ -27,7 +26,7 @@ from rayft.graph.storage.index.vector_segments import record_fields
 from rayft.graph.storage.index.vectors import segment_of
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["DistanceBounds", "QueriedParts", "SegmentRows", "squared_distances"]
+__all__ = ["DistanceBounds", "QueriedParts", "SegmentRows", "rounding_error", "squared_distances"]
 
 # ``of_rank`` estimates the n-th lowest bound from a sample. It samples about one in
 # ``n / _SAMPLE_RANK`` bounds, and returns the one with this rank in the sample.
@@ -44,7 +43,7 @@ class SegmentRows(NamedTuple):
 
 
 class QueriedParts:
-    """An index's segments, with the query vector encoded relative to each segment's centre.
+    """An index's segments, with the query vector encoded relative to each of their centres.
 
     The coded (quantized) segments come first.
     """
@@ -55,7 +54,8 @@ class QueriedParts:
         self.segments = [*map(segment_of, self.parts)]
         self.bodies = [segment.coded() for segment in self.segments if segment.is_coded]
         if self.bodies:
-            centres = np.array([body.centre for body in self.bodies])
+            centres = np.concatenate([body.centres for body in self.bodies])
+            self._first_centres = [0, *accumulate([len(body.centres) for body in self.bodies])]
             self._directions, self._radii = rotated_directions(query - centres)
             self._codes = codes_of(self._directions)
 
@@ -65,10 +65,9 @@ class QueriedParts:
         if not segment.is_coded:
             bounds = self._plain_bounds(segment.plain()[chosen])
         elif rows is None or 2 * len(rows) > segment.size:
-            bounds = self._coded_bounds(number, self.bodies[number].records, margin)[chosen]
+            bounds = self._coded_bounds(number, None, margin)[chosen]
         else:
-            records = self.bodies[number].records.take(rows, axis=1, mode="clip")
-            bounds = self._coded_bounds(number, records, margin)
+            bounds = self._coded_bounds(number, rows, margin)
         if (live := self.parts[number].live) is not None:
             bounds[~live[segment.places_of(chosen)]] = np.nan
         return bounds
@@ -81,20 +80,30 @@ class QueriedParts:
         cosines: Floats = np.einsum("ij,j->i", vectors, self.query)
         return (2 - 2 * _ROUNDING - 2 * cosines).astype(np.float32, copy=False)
 
-    def _coded_bounds(self, number: int, records: Codes, margin: float) -> Floats:
+    def _coded_bounds(self, number: int, rows: IntArray | None, margin: float) -> Floats:
+        body, own = self.bodies[number], slice(*self._first_centres[number : number + 2])
+        records = body.records if rows is None else body.records.take(rows, axis=1, mode="clip")
         codes, radii, _, _ = record_fields(records)
-        cosines = coarse_cosines(codes, self._codes[:, number], margin)
-        return _distances_by_angle(radii.copy(), self._radii[number], cosines)
+        owners, query_radii = None, self._radii[own.start]
+        if len(body.owners):
+            owners = (body.owners if rows is None else body.owners[rows]).astype(np.int64)
+            query_radii = self._radii[own].take(owners, mode="clip")
+        cosines = coarse_cosines(codes, self._codes[:, own], margin, owners)
+        return _distances_by_angle(radii.copy(), query_radii, cosines)
 
-    def fine(self, gathered: dict[int, Codes], margin: float) -> tuple[IntArray, Floats]:
+    def _owners(self, number: int, rows: IntArray) -> IntArray:
+        """The centres of a segment's ``rows``, numbered through all segments."""
+        owners, first = self.bodies[number].owners, self._first_centres[number]
+        return owners[rows].astype(np.int64) + first if len(owners) else np.full(len(rows), first)
+
+    def fine(self, selected: dict[int, IntArray], margin: float) -> tuple[IntArray, Floats]:
         """Return the checksums and the fine distance bounds of quantized vectors.
 
-        ``gathered`` maps a segment's number to the selected records of that segment.
+        ``selected`` maps a segment's number to rows of that segment.
         """
-        owners = np.repeat([*gathered], [records.shape[1] for records in gathered.values()])
-        codes, radii, alignments, checksums = record_fields(
-            np.concatenate([*gathered.values()], axis=1)
-        )
+        owners = np.concatenate([self._owners(*each) for each in selected.items()])
+        records = [self.bodies[n].records.take(rows, axis=1) for n, rows in selected.items()]
+        codes, radii, alignments, checksums = record_fields(np.concatenate(records, axis=1))
         cosines = fine_cosines(codes, alignments, self._directions, owners, margin)
         return checksums, _distances_by_angle(radii, self._radii[owners], cosines)
 
@@ -133,35 +142,59 @@ class DistanceBounds:
         """Return the ids, checksums and fine bounds for ascending positions in ``coarse``."""
         ids, checksums = np.zeros((2, len(positions)), np.int64)
         bounds, is_coded = self.coarse[positions], np.zeros(len(positions), np.bool_)
-        cuts, gathered = positions.searchsorted(self.starts).tolist(), {}
+        coded = {}
+        for span, number, rows in self._by_segment(positions, ids):
+            if self._queried.segments[number].is_coded:
+                coded[number], is_coded[span] = rows, True
+        if coded:
+            checksums[is_coded], bounds[is_coded] = self._queried.fine(coded, self._margin)
+        return ids, checksums, bounds
+
+    def fingerprints(self, positions: IntArray) -> tuple[IntArray, IntArray]:
+        """Return the ids and the fingerprints for ascending positions in ``coarse``.
+
+        Vectors with one fingerprint are equally far from the query, and the copies of a vector
+        in one segment have the same fingerprint.
+        """
+        ids = np.zeros(len(positions), np.int64)
+        prints = self.coarse[positions].view(np.int32).astype(np.int64)
+        for span, number, rows in self._by_segment(positions, ids):
+            if self._queried.segments[number].is_coded:
+                _, radii, _, checksums = record_fields(self._queried.bodies[number].records)
+                prints[span] = checksums[rows] << 32 | radii[rows].view(np.uint32)
+        return ids, prints
+
+    def _by_segment(
+        self, positions: IntArray, ids: IntArray
+    ) -> Iterator[tuple[slice, int, IntArray]]:
+        """Yield each segment's span of ``positions``, its number and its rows. Fills in ``ids``."""
+        cuts = positions.searchsorted(self.starts).tolist()
         for place, (start, stop) in enumerate(pairwise(cuts)):
             if start == stop:
                 continue
             number, selected = self._selections[place]
-            segment, rows = (
-                self._queried.segments[number],
-                positions[start:stop] - self.starts[place],
-            )
+            segment = self._queried.segments[number]
+            rows = positions[start:stop] - self.starts[place]
             rows = rows if selected is None else selected[rows]
             ids[start:stop] = segment.documents()[0][segment.places_of(rows)]
-            if segment.is_coded:
-                gathered[number] = self._queried.bodies[number].records.take(rows, axis=1)
-                is_coded[start:stop] = True
-        if gathered:
-            checksums[is_coded], bounds[is_coded] = self._queried.fine(gathered, self._margin)
-        return ids, checksums, bounds
+            yield slice(start, stop), number, rows
 
 
 def _distances_by_angle(
     radii: Floats, query_radius: Floats | np.float32, cosines: Floats
 ) -> Floats:
-    """Apply the law of cosines at a segment's centre, rounding down."""
+    """Apply the law of cosines at the vectors' centres, rounding down."""
     distances = cosines * (-2 * query_radius)
     distances += radii * (1 - _ROUNDING)
     distances *= radii
     distances += query_radius * query_radius * (1 - _ROUNDING)
     distances[~np.isfinite(distances)] = 0
     return distances
+
+
+def rounding_error(distance: float, *, is_cosine: bool) -> float:
+    """How far below ``distance`` the bound of a vector can lie merely because of rounding."""
+    return 2 * _ROUNDING * (distance + (1.5 if is_cosine else 0))
 
 
 def squared_distances(vectors: Floats, query: Floats) -> Floats:

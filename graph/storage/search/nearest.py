@@ -10,6 +10,10 @@ three steps, each of which costs more for a vector than the one before:
 The search ends when no bound is left below the distance of the worst hit. So difficult data and
 selective filters cost time, and not recall. Step 3 applies filters and the user's rights.
 
+No bound can tell equally distant vectors apart. So of many copies of a vector, only those with the
+lowest ids reach step 2. And once a search has scored many vectors, it skips those that could beat
+its worst hit only by a rounding error.
+
 A large index repeats these steps for more and more of its inverted lists (``list_probes.py``).
 """
 
@@ -32,6 +36,7 @@ from rayft.graph.storage.search.distance_bounds import (
     DistanceBounds,
     QueriedParts,
     SegmentRows,
+    rounding_error,
     squared_distances,
 )
 from rayft.graph.storage.search.list_probes import InvertedListProbe, plan_probes
@@ -52,6 +57,8 @@ _ROUND_GROWTH: Final = 32
 _CODED_SPARE_ROWS: Final = 32
 _PLAIN_SPARE_ROWS: Final = 2
 _SCORED_ROWS_MAX: Final = 4_096
+# A search looks for ties once it has more candidates than this, besides the wanted hits.
+_TIED_ROWS_MAX = 256
 # A search reads further inverted lists if its last round found more than this many candidates per
 # wanted hit. A candidate is a vector whose distance bound is low enough for a hit.
 _LATE_CANDIDATES_PER_HIT: Final = 0.1
@@ -115,7 +122,7 @@ class _TopHitsSearch:
         assert isinstance(index, VectorIndex), "only a vector index has vectors"
         self._root, self._index, self._vector, self._count = root, index, vector, count
         self._keep, self._budget = keep, budget
-        self._spare_rows = 0
+        self._spare_rows = self._scored_rows = 0
         self._ids: IntArray = np.empty(0, np.int64)
         self._distances = np.empty(0, np.float64)
 
@@ -132,6 +139,14 @@ class _TopHitsSearch:
         """The distance beyond which a vector cannot become a hit any more."""
         return float(self._distances[-1]) if len(self._ids) == self._count else inf
 
+    @property
+    def _bound_max(self) -> float:
+        """The highest distance bound at which a vector is still worth scoring."""
+        reach = self._reach
+        if self._scored_rows <= self._count + _TIED_ROWS_MAX or reach == inf:
+            return reach
+        return reach - rounding_error(reach, is_cosine=self._index.cosine)
+
     def run(self, among: IntArray | None) -> tuple[IntArray, Floats]:
         """Return the hits and their scores, which go from 0 to 1 as in Neo4j."""
         wanted = self._count
@@ -143,6 +158,7 @@ class _TopHitsSearch:
                     self._search_index(among)
                 break
             self._ids, self._distances = self._ids[:0], self._distances[:0]
+            self._scored_rows = 0
         ids, distances = self._ids[:wanted], self._distances[:wanted]
         if self._index.cosine:
             return ids, (1 - distances / 4).astype(np.float32)
@@ -201,22 +217,47 @@ class _TopHitsSearch:
         done, rank, all_fine = -inf, _FIRST_ROUND_ROWS + 4 * self._count, []
         if self._reach < inf:
             rank *= _ROUND_GROWTH
-        while done < self._reach:
+        while done < self._bound_max:
             self._check()
-            limit = min(bounds.of_rank(rank), self._reach)
+            limit = min(bounds.of_rank(rank), self._bound_max)
             positions = np.flatnonzero(bounds.coarse <= limit)
-            ids, checksums, fine = bounds.fine(positions[bounds.coarse[positions] > done])
+            positions = positions[bounds.coarse[positions] > done]
+            if len(positions) > self._count + _TIED_ROWS_MAX:
+                positions = positions[self._mask_without_copies(*bounds.fingerprints(positions))]
+            ids, checksums, fine = bounds.fine(positions)
             self._score_within_reach(ids, checksums, fine)
             all_fine.append(fine)
             done, rank = max(done, limit), rank * _ROUND_GROWTH
         return all_fine
+
+    def _mask_without_copies(self, ids: IntArray, fingerprints: IntArray) -> BoolArray:
+        """Keep only as many visible copies of a vector as could be hits, the lowest ids first."""
+        count, ascending = self._count, np.sort(fingerprints)
+        frequent = ascending[count:][ascending[count:] == ascending[:-count]]
+        if not len(frequent):
+            return np.ones(len(ids), np.bool_)
+        is_copy = frequent.take(frequent.searchsorted(fingerprints), mode="clip") == fingerprints
+        copies = np.flatnonzero(is_copy)
+        copies = copies[ids[copies].argsort(kind="stable")]
+        copies = copies[self._visible(ids[copies])]
+        copies = copies[fingerprints[copies].argsort(kind="stable")]
+        ranks = np.arange(len(copies)) - fingerprints[copies].searchsorted(fingerprints[copies])
+        is_copy[copies[ranks < count]] = False
+        return ~is_copy
+
+    def _visible(self, ids: IntArray) -> IntArray:
+        """The positions of those ascending ``ids`` that the user may see and the filter keeps."""
+        kept = self._root.members(self._index.info, ids).nonzero()[0] if len(ids) else ids
+        if self._keep is not None and len(kept):
+            kept = kept[self._keep(ids[kept])]
+        return kept
 
     def _score_within_reach(self, ids: IntArray, checksums: IntArray, bounds: Floats) -> None:
         """Score candidates exactly, lowest distance bound first, until none can become a hit."""
         order = np.argsort(bounds)
         bounds = bounds[order]
         start, size = 0, self._count + self._spare_rows
-        while start < (stop := min(start + size, int((bounds <= self._reach).sum()))):
+        while start < (stop := min(start + size, int((bounds <= self._bound_max).sum()))):
             rows = order[start:stop]
             rows = rows[ids[rows].argsort()]
             self._score(ids[rows], checksums[rows])
@@ -224,16 +265,14 @@ class _TopHitsSearch:
 
     def _score(self, ids: IntArray, checksums: IntArray | None = None) -> None:
         """Score the visible vectors of ``ids`` exactly, and update the best hits."""
-        root, info = self._root, self._index.info
         self._check()
-        kept = root.members(info, ids).nonzero()[0] if len(ids) else ids
-        if self._keep is not None and len(kept):
-            kept = kept[self._keep(ids[kept])]
+        kept = self._visible(ids)
+        self._scored_rows += len(kept)
         all_ids, all_distances = [self._ids], [self._distances]
         for start in range(0, len(kept), BATCH_ROWS):
             rows = kept[start : start + BATCH_ROWS]
             known = None if checksums is None else checksums[rows]
-            for owners, vectors, _ in self._index.read(root, ids[rows], known):
+            for owners, vectors, _ in self._index.read(self._root, ids[rows], known):
                 if vectors.shape[1] != len(self._vector):
                     continue
                 all_ids.append(owners)

@@ -88,6 +88,12 @@ SHAPES = {
     "no clusters": lambda data: data,
     "one direction": lambda data: data + 1_000,
     "tight clusters": lambda data: data + 50 * normal(20, 1)[np.arange(len(data)) % 20],
+    "three tight clusters": lambda data: data + 50 * normal(3, 1)[np.arange(len(data)) % 3],
+    "clusters in a cluster": lambda data: (
+        data
+        + 50 * normal(4, 1)[np.arange(len(data)) % 4]
+        + 5_000 * normal(2, 2)[np.arange(len(data)) % 2]
+    ),
     "mostly zeros": lambda data: data * (data > 1.2),
     "one large axis": lambda data: data * np.r_[30, np.ones(WIDTH - 1)],
     "tiny numbers": lambda data: data * 1e-9,
@@ -103,6 +109,32 @@ def test_recall_holds_and_few_vectors_are_read(shape, scored):
     assert all(segment.is_coded for segment in segments(graph))
     assert recall(graph, data, queries) >= 0.98
     assert len(scored) < len(queries) * len(data) / 5
+
+
+@pytest.mark.parametrize("exact_rows_max", [50, 5_000], ids=["coded", "plain"])
+@pytest.mark.parametrize("options", [EUCLIDEAN, {}], ids=["euclidean", "cosine"])
+def test_of_many_copies_only_the_first_visible_are_read(
+    exact_rows_max, options, scored, monkeypatch
+):
+    monkeypatch.setattr(vectors, "_EXACT_ROWS_MAX", exact_rows_max)
+    data = normal(2)[np.arange(2_000) % 2]
+    graph, query = indexed(data, options), data[1] + normal(1, 1)[0] / 10
+    assert search(graph, query) == list(range(1, 21, 2))
+    assert len(scored) < 100
+    info, ids = graph.root.schema.indexes["i"].info, graph.node_ids()
+    vector = graph.root.serving_index(info).normalised(query)
+    hits, _ = nearest.nearest(graph.root, info, vector, 3, keep=lambda some: some >= ids[700])
+    assert graph.ranks(hits.tolist()) == [701, 703, 705]
+
+
+@pytest.mark.parametrize("options", [EUCLIDEAN, {}], ids=["euclidean", "cosine"])
+def test_vectors_that_differ_by_rounding_are_not_all_read(options, scored, monkeypatch):
+    monkeypatch.setattr(nearest, "_TIED_ROWS_MAX", 30)
+    data = normal(1) + 3e-7 * normal(1_000, 1)
+    query = data[0] + normal(1, 2)[0]
+    data[777] = (data[0] + query) / 2
+    assert search(indexed(data, options), query)[0] == 777
+    assert len(scored) < 200
 
 
 @also_with_lists
@@ -328,22 +360,22 @@ def test_bounds_on_cosines_rarely_fail(monkeypatch):
     data /= np.linalg.norm(data, axis=1, keepdims=True)
     cosines, codes = data @ data[0], bit_codes.codes_of(directions)
     assert np.allclose(directions @ directions[0], cosines, atol=1e-5)
-    coarse = bit_codes.coarse_cosines(codes, codes[:, 0], 2.5)
+    coarse = bit_codes.coarse_cosines(codes, codes[:, :1], 2.5)
     alignments, owners = np.abs(directions).sum(axis=1), np.zeros(len(data), int)
     fine = bit_codes.fine_cosines(codes, alignments, directions, owners, 2.5)
     assert np.mean(coarse < cosines) < 0.02 and np.mean(fine < cosines) < 0.02
     assert np.mean(fine - cosines) < np.mean(coarse - cosines) < 0.2
     monkeypatch.setattr(bit_codes, "_count_bits", bit_codes._count_bits_by_arithmetic)
-    assert np.array_equal(bit_codes.coarse_cosines(codes, codes[:, 0], 2.5), coarse)
+    assert np.array_equal(bit_codes.coarse_cosines(codes, codes[:, :1], 2.5), coarse)
 
 
 @pytest.mark.parametrize("rows", [1, 13_000, 17_000])  # 12, 4 and 3 words are counted at a time
 def test_opposite_codes_do_not_overflow_the_count_of_bits(rows):
     codes = np.zeros((12, rows), np.uint64)
-    assert np.allclose(bit_codes.coarse_cosines(codes, ~codes[:, 0], 2.5), -1)
+    assert np.allclose(bit_codes.coarse_cosines(codes, ~codes[:, :1], 2.5), -1)
 
 
 def test_codes_change_only_with_the_version_of_stored_segments():
     directions, _ = bit_codes.rotated_directions(np.arange(100, dtype=np.float32)[np.newaxis])
     digest = hashlib.sha256(bit_codes.codes_of(directions).tobytes()).hexdigest()[:12]
-    assert (vectors.VectorIndex.terms_version, digest) == (b"vectors 2", "2e7e0aa849e0")
+    assert (vectors.VectorIndex.terms_version, digest) == (b"vectors 3", "2e7e0aa849e0")
