@@ -6,6 +6,7 @@ from typing import Any
 
 from pytest import MonkeyPatch as Patch
 
+from rayft.actors.database.execution.context import OpenTransaction
 from rayft.actors.database.execution.isolation import recording, refreshing
 from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.actors.database.execution.isolation.recording import Recording
@@ -52,6 +53,21 @@ def move_draws_new_ids(patch: Patch) -> None:
     patch.setattr(recording._Inputs, "_take", take)
 
 
+def moves_ahead_without_a_run(patch: Patch) -> None:
+    """a transaction takes the proposed version, and keeps what it wrote on the committed one"""
+    patch.setattr(Recording, "move_unchanged", lambda *_: True)
+
+
+def proposed_snapshot_is_read(patch: Patch) -> None:
+    """a transaction that has moved ahead runs its next statement at once"""
+    patch.setattr(refreshing.Refresher, "await_snapshot", lambda *_: True)
+
+
+def undone_snapshot_is_kept(patch: Patch) -> None:
+    """a transaction commits what it has built on a write that was undone"""
+    patch.setattr(OpenTransaction, "check_not_undone", lambda _: None)
+
+
 PATCHES = (
     later_statements_do_not_wait,
     unique_keys_not_locked,
@@ -60,4 +76,7 @@ PATCHES = (
     deadlocks_not_found,
     snapshot_moves_without_a_run,
     move_draws_new_ids,
+    moves_ahead_without_a_run,
+    proposed_snapshot_is_read,
+    undone_snapshot_is_kept,
 )

@@ -13,8 +13,8 @@ from msgspec import Struct, field
 
 from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.execution.binding import Bound
-from rayft.actors.database.execution.database import ServerDatabase, View
-from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.execution.database import ProposedGraph, ServerDatabase, View
+from rayft.actors.database.execution.failures import failure, snapshot_undone
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
 from rayft.actors.database.execution.query_threads import checkpoint
@@ -78,6 +78,8 @@ class OpenTransaction(Struct, eq=False):
     running: Request | None = None  # its request that is not answered yet
     context: StatementContext | None = None  # created by ``Executor.context_of``
     view: View | None = None  # the snapshot that the transaction reads
+    # Set while ``view`` has writes that may not be committed yet (``isolation/refreshing.py``).
+    ahead_on: ProposedGraph | None = None
     position: PastPosition | None = None  # set only for a time-travel read
     # For a time-travel read: the graph that was current when the transaction began.
     present: Root | None = None
@@ -149,6 +151,11 @@ class OpenTransaction(Struct, eq=False):
     def check_not_aborted(self) -> None:
         if (reason := self.aborted) is not None:
             raise reason()
+
+    def check_not_undone(self) -> None:
+        """Raise ``GraphError`` if the transaction's snapshot may have writes that were undone."""
+        if self.ahead_on is not None and self.ahead_on.undo_count != self.database.undo_count:
+            raise snapshot_undone()
 
 
 class Unanswered(Struct):

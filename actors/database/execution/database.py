@@ -73,6 +73,7 @@ from rayft.graph.storage.writes.repacking import Repacker
 __all__ = [
     "READ_ONLY",
     "Databases",
+    "ProposedGraph",
     "RemoteDatabase",
     "ServerDatabase",
     "View",
@@ -99,6 +100,17 @@ class View(Struct, frozen=True):
     term: int = 0
     version: int = 0
     ids: IdAllocator | None = None
+
+
+class ProposedGraph(Struct, frozen=True):
+    """A leader's graph with writes that are proposed, but not committed. Any thread may read it.
+
+    No client may see its contents.
+    """
+
+    root: Root
+    version: int
+    undo_count: int  # the database's ``undo_count`` at the time of the proposal
 
 
 def open_graph(
@@ -147,8 +159,8 @@ class RemoteDatabase(Struct, frozen=True):
 class ServerDatabase:
     """A server's graph with its head, committed view, locks and conflict log.
 
-    Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``
-    and ``locks``, and look up ``conflicts`` and ``unique_keys``.
+    Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``,
+    ``proposed``, ``undo_count`` and ``locks``, and look up ``conflicts`` and ``unique_keys``.
     """
 
     version = 0  # the version of the head
@@ -156,6 +168,8 @@ class ServerDatabase:
     swept_version = 0  # the view's version when old conflict keys were last forgotten
     # The newest committed snapshot. None until this server has used the database as the leader.
     leader_view: View | None = None
+    proposed: ProposedGraph | None = None  # the newest proposal's graph, until it is committed
+    undo_count = 0  # how often the leader has undone proposals that wrote to this database
     ids: IdAllocator | None = None  # only on a leader; shared by a parent and its branches
     parent: ServerDatabase | None = None  # set only for a branch
     # Set only for a branch: the state at which it was forked. The base's number is the branch's
@@ -295,7 +309,7 @@ class ServerDatabase:
 
     def replace_graph(self, root: Root | StoredRoot | None) -> None:
         """Like ``reset``, on a running server. Open transactions will conflict at COMMIT."""
-        self.leader_view = self.ids = None
+        self.leader_view = self.proposed = self.ids = None
         self.conflicts, self.unique_keys = ServerDatabase.conflicts, ServerDatabase.unique_keys
         self.reset(self.record, root)
 
@@ -330,7 +344,7 @@ class ServerDatabase:
     def drop(self) -> None:
         """Remove the graph from later checkpoints. Transactions that have it may still read it."""
         self._own = self._stored()
-        self.dropped, self.leader_view = True, None
+        self.dropped, self.leader_view, self.proposed = True, None, None
         self._databases.suspended.discard(self.record.number)
         self._databases.open.pop(self, None)
         self._databases.backlogged.pop(self, None)
@@ -512,6 +526,19 @@ class ServerDatabase:
             replaced.append((self, self.leader_view, index))
         self._view, self.view_version = root, version
         self.leader_view = View(root, index, term, version, self.ids)
+        if version == self.version:
+            self.proposed = None
+
+    def propose(self) -> tuple[Root, int]:
+        """Give the head a new version, and return the root and version for its later view."""
+        self.version += 1
+        self.proposed = ProposedGraph(self.head.fork(), self.version, self.undo_count)
+        return self.proposed.root, self.version
+
+    def undo_to(self, root: Root) -> None:
+        """Reset the head to ``root``, because the proposals after that graph were refused."""
+        self.head, self.proposed = root.fork(), None
+        self.undo_count += 1
 
     def note_branch_ids(self, root: Root) -> None:
         """Raise ``branch_ids`` beyond the ids in a committed root of one of the branches."""
@@ -543,7 +570,7 @@ class ServerDatabase:
         """Stop executing writes as the leader, and drop those that are not committed."""
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
-        self.leader_view = self.ids = self._term_ids = self._quota = None
+        self.leader_view = self.proposed = self.ids = self._term_ids = self._quota = None
 
 
 class Databases:

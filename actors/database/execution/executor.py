@@ -306,6 +306,10 @@ class Executor:
         if short and request.size > limits.SHORT_REQUEST_BYTES_MAX:
             return self._leave_short_lane(context)
         transaction.run()
+        if transaction.ahead_on and not self.refresher.await_snapshot(
+            transaction, partial(self.run, context)
+        ):
+            return None
         if context.statement is None:
             if type(request) is not Commit:
                 return context.reply(Status.DONE, self._start(transaction).index)

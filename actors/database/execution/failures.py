@@ -22,6 +22,7 @@ __all__ = [
     "no_room",
     "past_is_read_only",
     "rows_lost",
+    "snapshot_undone",
     "terminated",
     "timed_out",
     "transaction_gone",
@@ -67,6 +68,18 @@ def timed_out() -> GraphError:
             "Raise the timeout, or end the transaction sooner.",
         ),
         code=codes.TRANSACTION_TIMED_OUT,
+    )
+
+
+def snapshot_undone() -> GraphError:
+    """The error for a transaction that has built on a refused write. Drivers retry it."""
+    return GraphError(
+        ErrorText(
+            "The transaction has built on another write that could not be committed, because the "
+            "leader is overloaded or is handing over the leadership.",
+            outcome="Nothing of it was done; begin it again.",
+        ),
+        code=codes.DATABASE_UNAVAILABLE,
     )
 
 

@@ -681,10 +681,7 @@ class Replica:
         commit.
         """
         assert self.leading_term
-        views = {}
-        for database in written:
-            database.version += 1
-            views[database] = database.head.fork(), database.version
+        views = {database: database.propose() for database in written}
         self.version += 1
         self.pending.append(
             Speculation(views, self.version, payload, now, answers, ids, keys or {})
@@ -701,7 +698,7 @@ class Replica:
             self.pending.pop()
         for database in {database for speculation in undone for database in speculation.views}:
             proposed = (s.views[database][0] for s in reversed(self.pending) if database in s.views)
-            database.head = (next(proposed, None) or database.view()).fork()
+            database.undo_to(next(proposed, None) or database.view())
             if not any(database in speculation.views for speculation in self.pending):
                 # The conflict log still has the keys of the undone versions. Advance the view's
                 # version past them, so that new transactions do not conflict with them.

@@ -184,6 +184,12 @@ class WriteLocks:
                 return []
             return [other.owner.name for other in list(self._holders(entry)) or [entry.behind]]
 
+    def blocks_others(self, owner: Owner) -> bool:
+        """Whether any transaction waits directly for a lock of ``owner``."""
+        with self.mutex:
+            entry = self._entries.get(owner)
+            return entry is not None and any(waiter.behind is entry for waiter in self._queue)
+
     def sweep(self, now: float) -> None:
         """End overdue waits, and release the locks of owners that block others for too long."""
         with self.mutex:

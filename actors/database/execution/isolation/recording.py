@@ -433,6 +433,37 @@ class Recording:
         finally:
             self._is_replaying = False
 
+    def move_unchanged(self, root: Root) -> bool:
+        """Move to ``root`` together with the last statement, which has no rows and is unanswered.
+
+        Returns False without moving, unless all statements are small, and give the same results and
+        write the same keys there. No statement may have an open cursor.
+        """
+        statements = [*self._statements, self._last]
+        if self.obstacle or not _are_small(statements):
+            return False
+        self._last.told = SentRows(DIALECTS[self._last.request.dialect], has_more=False)
+        self._last.ends = self.written.ends
+        work = self._begin(root, self.work.began)
+        written = WrittenKeys(root, work)
+        self._is_replaying = True
+        try:
+            for number, statement in enumerate(statements, 1):
+                if (result := self._replay(work, number, statement, only_if_small=True)) is None:
+                    return False
+                if result.query_type != "r":
+                    written.add_statement(work.write_set)
+                if (written.ends, self._inputs.taken) != (statement.ends, list(statement.ids)):
+                    return False
+        except GraphError:  # the error must not be shown, since its cause may be uncommitted
+            return False
+        finally:
+            self._is_replaying = False
+        if not all(map(_are_equal_sets, written.joined(), self.written.joined())):
+            return False
+        self.work, self.written, self._reach, self._saved = work, written, None, None
+        return True
+
     def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
         work, statements = self._begin(root, self.work.began), self._statements
         written, runs, changes, merged = WrittenKeys(root, work), [], None, None
@@ -538,6 +569,10 @@ def nanoseconds(moment: Moment) -> int:
 def _joined(keys: list[tuple[ConflictKeys, ConflictKeys]]) -> tuple[ConflictKeys, ConflictKeys]:
     entities, unique = KeySet(*[each for each, _ in keys]), KeySet(*[each for _, each in keys])
     return entities.joined(), unique.joined()
+
+
+def _are_equal_sets(one: ConflictKeys, other: ConflictKeys) -> bool:
+    return isinstance(one, set) and isinstance(other, set) and one == other
 
 
 def _ids_of(steps: list[Any]) -> KeySet:

@@ -11,6 +11,16 @@ answers that the client has (``recording.py``). The present statement is not ans
 answer may change. If the holder of a lock rolls back, nothing runs again.
 
 A COMMIT that has met a conflict goes through the same steps, without a statement.
+
+*Moving ahead.* A COMMIT releases its locks as soon as it is proposed. If the next holder waited for
+the replication, a contended node would get one commit for each round trip. But a statement without
+rows tells its client only its counters. If it has the same counters on the proposed graph, the
+transaction moves there, and the client gets the answer of the run on the committed snapshot. So no
+client sees anything that is not committed:
+
+* COMMIT may follow at once, because the log puts it behind the writes that it builds on.
+* Another statement waits until these writes are committed.
+* If they are undone, the transaction fails.
 """
 
 from __future__ import annotations
@@ -18,12 +28,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from enum import Enum, auto
 
+from msgspec.structs import replace
+
 from rayft.actors.database.execution.context import (
     OpenTransaction,
     RequestContext,
     Unanswered,
 )
-from rayft.actors.database.execution.database import View
+from rayft.actors.database.execution.database import ProposedGraph, View
 from rayft.actors.database.execution.failures import transaction_gone
 from rayft.actors.database.execution.isolation.conflicts import graph_replaced, write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
@@ -82,6 +94,8 @@ class Refresher:
         if not (write.must_move or _is_overtaken(transaction, write, view)):
             return Next.ANSWER
         if not write.has_waited and (write.must_move or _is_overtaken(transaction, write, newest)):
+            if _move_ahead(context, recording):
+                return Next.ANSWER
             write.has_waited = True
             transaction.on(Event.WAIT)
             self._after_pending(resume)
@@ -108,6 +122,45 @@ class Refresher:
         context.moves += 1
         return Next.RUN_AGAIN
 
+    def await_snapshot(self, transaction: OpenTransaction, resume: Task) -> bool:
+        """Return whether the snapshot of a transaction that has moved ahead is committed by now.
+
+        If it is not, ``resume`` is called later. Raises ``GraphError`` if it never will be.
+        """
+        view, newest = transaction.view, transaction.database.leader_view
+        assert view is not None, "it has run a statement"
+        if newest is None or newest.term != view.term:
+            raise transaction_gone()
+        # An undo also raises the version of the view, so this check follows the look at the view.
+        transaction.check_not_undone()
+        if newest.version < view.version:
+            transaction.on(Event.WAIT)
+            self._after_pending(resume)
+            return False
+        transaction.view, transaction.ahead_on = replace(view, index=newest.index), None
+        return True
+
+
+def _move_ahead(context: RequestContext, recording: Recording) -> bool:
+    """Move a transaction to the proposed graph, unless its client could tell the difference."""
+    transaction, write = context.transaction, context.unanswered
+    proposed = context.database.proposed
+    assert transaction is not None and transaction.view is not None and write is not None
+    if (
+        proposed is None
+        or context.result is None
+        or context.result.fields
+        or transaction.cursors
+        or transaction.has_outside_effects
+        or not context.database.conflicts.reaches(transaction.view.version)
+        or _is_overtaken(transaction, write, proposed)
+        or not recording.move_unchanged(proposed.root)
+    ):
+        return False
+    transaction.view = replace(transaction.view, root=proposed.root, version=proposed.version)
+    transaction.work, transaction.ahead_on = recording.work, proposed
+    return True
+
 
 def _lock(transaction: OpenTransaction, write: Unanswered, resume: Task) -> bool:
     """Ask for the locks of a statement, and return whether it has them already."""
@@ -124,7 +177,9 @@ def _lock(transaction: OpenTransaction, write: Unanswered, resume: Task) -> bool
     return is_granted
 
 
-def _is_overtaken(transaction: OpenTransaction, write: Unanswered, view: View) -> bool:
+def _is_overtaken(
+    transaction: OpenTransaction, write: Unanswered, view: View | ProposedGraph
+) -> bool:
     """Whether a write that is newer than ``view`` conflicts with the statement's keys."""
     database, since = transaction.database, view.version
     if len(write.entities) and database.conflicts.conflict(since, write.entities):

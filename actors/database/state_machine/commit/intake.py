@@ -117,6 +117,7 @@ class Intake:
             return
         assert transaction is not None, "all other writes belong to one"
         transaction.check_not_aborted()
+        transaction.check_not_undone()
         if key and is_repeated(context, key, self.replica, self.pipeline):
             return
         base = self.pipeline.base
@@ -267,6 +268,8 @@ class Intake:
             self._fail(context, error)
         else:
             self.entry.succeed(done(context))
+            # Its keys are in the conflict log now, where the next holder of a lock finds them.
+            self.entry.afterwards.append(partial(context.database.locks.release, transaction))
 
     def _write_of(self, context: RequestContext, transaction: OpenTransaction) -> Write:
         """Build an explicit transaction's write, including the changes of its triggers.
