@@ -29,7 +29,7 @@ from rayft.actors.cli.transfer.import_plan import (
     has_terminal,
     make_plan,
     open_files,
-    save_plan,
+    save_graph_type,
 )
 from rayft.actors.cli.transfer.import_source import (
     FileOrAddress,
@@ -132,6 +132,11 @@ class _ImportCommand(click.Command):
         "properties of those nodes."
     ),
 )
+@_repeated_option(
+    "--keep-column",
+    "COLUMN",
+    "Store a foreign key as a property, in addition to its relationship. '*' stores all of them.",
+)
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file or database.")
 @_repeated_option("--null", "TEXT", "Text that means a missing value. Detected by default.")
@@ -147,7 +152,13 @@ class _ImportCommand(click.Command):
 @click.option(
     "--save-mapping",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Write the mapping to this file, and import nothing.",
+    help="Write the mapping to this file, and import nothing. A mapping that is there keeps its "
+    "edits.",
+)
+@click.option(
+    "--save-graph-type",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Write the graph type that a SQL database declares to this file, and import nothing.",
 )
 @click.option(
     "-y",
@@ -272,7 +283,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     options = _options(flags)
     cleans, only_reads = (
         flags["undo"] or flags["forget"],
-        flags["check_only"] or flags["save_mapping"],
+        flags["check_only"] or flags["save_mapping"] or flags["save_graph_type"],
     )
     if not (files or flags["nodes"] or flags["relationships"] or flags["mapping"] or cleans):
         raise click.UsageError("Name files to import.")
@@ -285,7 +296,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
             stack.callback(_print_warnings, cluster)
         nested = stores_nested(cluster)
         login = SourceLogin() if source else source_login(flags)
-        external = stack.enter_context(ExternalSources(login))
+        external = stack.enter_context(ExternalSources(login, cluster))
         found, saved = open_files(() if source else files, flags, options, nested, external)
         if cluster and cleans and not only_reads:
             _clean(cluster, flags["undo"])
@@ -294,11 +305,17 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
         if found.is_empty:
             return
         plan = make_plan(
-            found, saved, options, cluster, append=flags["append"], refreshes=flags["refresh"]
+            found,
+            saved,
+            options,
+            cluster,
+            append=flags["append"],
+            refreshes=flags["refresh"],
+            save_to=flags["save_mapping"],
         )
         stack.callback(_print_late_notes, plan)
-        if flags["save_mapping"]:
-            save_plan(plan, flags["save_mapping"])
+        if flags["save_graph_type"]:
+            save_graph_type(plan, cluster, flags["save_graph_type"])
         if cluster and flags["refresh"]:
             _refresh(cluster, plan, flags)
             return
@@ -338,7 +355,7 @@ def _source_address(
 ) -> ClusterAddress | None:
     """Return the database to copy, if the arguments name one."""
     addresses = [given for given in files if isinstance(given, ClusterAddress)]
-    of_files = ("nodes", "relationships", "mapping", "save_mapping")
+    of_files = ("nodes", "relationships", "mapping", "save_mapping", "save_graph_type")
     if addresses and (
         len(files) > 1 or options != MappingOptions() or any(map(flags.get, of_files))
     ):
@@ -395,6 +412,8 @@ def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
         raise click.UsageError(
             "--refresh works only with tables, not with a running graph database as the source."
         )
+    elif flags["save_graph_type"]:
+        raise click.UsageError("--refresh cannot be combined with --save-graph-type.")
     elif flags["append"] or flags["save_mapping"] or flags["bad_tolerance"] not in (0, SKIPPED_MAX):
         raise click.UsageError(
             "--refresh cannot be combined with --append, --save-mapping or --bad-tolerance."

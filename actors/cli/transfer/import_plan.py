@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 import click
 
@@ -13,18 +13,30 @@ from rayft.actors.cli.command_client import Failed
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.files import Files, Location, find_files
 from rayft.actors.tools.transfer.mapping.description import describe
-from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
+from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, earlier_mapping
 from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions, Question
 from rayft.actors.tools.transfer.mapping.proposal import Proposal
 from rayft.actors.tools.transfer.plan import ImportPlan, propose_for, saved_proposal
 from rayft.actors.tools.transfer.sources.external import ExternalSources
 
-__all__ = ["confirm", "has_terminal", "make_plan", "open_files", "save_plan"]
+__all__ = ["confirm", "has_terminal", "make_plan", "open_files", "save_graph_type"]
+
+_SET_GRAPH_TYPE: Final = "ALTER CURRENT GRAPH TYPE SET"
 
 
-def save_plan(plan: ImportPlan, path: Path) -> None:
-    plan.save(path)
-    click.echo(f"Wrote {path}. To import by it: rayft import --mapping {path}")
+def save_graph_type(plan: ImportPlan, database: ImportTarget | None, path: Path) -> None:
+    """Write the statement that sets the source's graph type, as a script."""
+    if not (graph_type := plan.graph_type(database)):
+        raise Failed(
+            "--save-graph-type needs PostgreSQL or MySQL as the only source. For other data, "
+            "import it first, and CALL db.schema.graphType()"
+        )
+    if path.is_file() and path.stat().st_size:
+        with path.open("rb") as file:
+            if _SET_GRAPH_TYPE.encode() not in file.read(2**16):
+                raise Failed(f"{path} exists already, and is no graph type; choose another name")
+    path.write_text(f"{_SET_GRAPH_TYPE} {graph_type};\n", "utf-8")
+    click.echo(f"Wrote {path}. It is a Cypher script that declares the graph type")
 
 
 def open_files(
@@ -37,7 +49,9 @@ def open_files(
     """The files that the command names, or else those that its mapping file names."""
     if not flags["mapping"]:
         named = flags["nodes"], flags["relationships"]
-        return find_files(paths, *named, options, nested, external), None
+        earlier = earlier_mapping(flags["save_mapping"]) if flags["save_mapping"] else None
+        ignored = earlier.ignores if earlier else None
+        return find_files(paths, *named, options, nested, external, ignored), None
     if options != options.of_files() or flags["nodes"] or flags["relationships"]:
         raise click.UsageError(
             "--mapping cannot be combined with flags that describe tables; edit the mapping file "
@@ -55,8 +69,9 @@ def make_plan(
     *,
     append: bool,
     refreshes: bool,
+    save_to: Path | None = None,
 ) -> ImportPlan:
-    """Decide how each table maps to the graph, and print the mappings.
+    """Decide how each table maps to the graph, and print the mappings, which ``save_to`` gets.
 
     Raises ``FileProblem`` if a question remains and there is no terminal to ask it on.
     """
@@ -66,6 +81,8 @@ def make_plan(
     else:
         proposal, options = _settled(files, options, database, refreshes)
     plan = ImportPlan.of(files, proposal, options, append=append)
+    if save_to:
+        plan = plan.save(save_to, None if saved else earlier_mapping(save_to))
     # Do not describe tables with neo4j-admin headers unless something was guessed: their headers
     # state the mapping already, and an export may have hundreds of files.
     for table in plan.tables:
@@ -75,6 +92,8 @@ def make_plan(
         click.echo(f"note: {note}", err=True)
     for offer in plan.offers:
         click.echo(f"note: to {offer.meaning}, add {offer}", err=True)
+    if save_to:
+        click.echo(f"Wrote {save_to}. To import by it: rayft import --mapping {save_to}")
     return plan
 
 

@@ -19,7 +19,14 @@ from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.base.property_types import first_of_other_type
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["BatchCheck", "Constraint", "checkable_constraints", "read_constraints", "unique_key"]
+__all__ = [
+    "BatchCheck",
+    "Constraint",
+    "checkable_constraints",
+    "key_constraint_name",
+    "read_constraints",
+    "unique_key",
+]
 
 _CONSTRAINTS: Final = """
 SHOW CONSTRAINTS YIELD id, name, type, entityType, labelsOrTypes, properties, propertyType
@@ -81,6 +88,11 @@ class Constraint:
 def unique_key(values: Sequence[Any]) -> Hashable | None:
     """The key that a uniqueness constraint compares; None if a missing value exempts the row."""
     return key_of(list(values))
+
+
+def key_constraint_name(label: str, table: str) -> str:
+    """Name the constraint on a label's key, so that it records the SQL table behind the label."""
+    return f"{label} from {table}"
 
 
 def read_constraints(database: ImportTarget) -> list[Constraint]:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from neo4j.exceptions import Neo4jError
@@ -22,9 +23,10 @@ from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import TableMapping
 from rayft.actors.tools.transfer.tables.csv_columns import ImportColumn
 from rayft.actors.tools.transfer.tables.declared_columns import with_declared_type
+from rayft.actors.tools.transfer.tables.table import Table
 from rayft.graph.storage.base.names import similar_names
 
-__all__ = ["COLUMN_TYPES", "fitted_to_graph_type"]
+__all__ = ["COLUMN_TYPES", "fitted_to_graph_type", "without_undeclared"]
 
 COLUMN_TYPES: Final = {
     "BOOLEAN": "boolean",
@@ -52,19 +54,12 @@ def fitted_to_graph_type(
     database: ImportTarget | None, tables: Sequence[MappedTable]
 ) -> list[MappedTable]:
     """Return the tables with adapted mappings. Raises ``FileProblem`` if one cannot fit."""
-    if database is None or not tables:
+    if not tables or (schema := _declared_schema(database)) is None:
         return list(tables)
-    try:
-        ((exists, is_closed),) = database.run(_STATE, {})
-    except Neo4jError as error:
-        if not (error.code or "").startswith("Neo.ClientError."):
-            raise
-        # The server is older than 0.7, or the user may not list constraints.
-        exists = False
-    if not exists:
-        return list(tables)
-    schema = _DeclaredSchema(database, is_closed)
-    fitted = [one.with_mapping(schema.adapted(one), schema.implied) for one in tables]
+    fitted = [
+        one.with_mapping(schema.adapted(one), schema.implied, schema.undeclared_fallbacks(one))
+        for one in tables
+    ]
     problems = [f"  {one.table.origin}: {text}" for one in fitted for text in schema.problems(one)]
     if problems:
         remedy = (
@@ -76,11 +71,46 @@ def fitted_to_graph_type(
     return fitted
 
 
+def without_undeclared(
+    database: ImportTarget, tables: Sequence[MappedTable], named: Sequence[str]
+) -> list[MappedTable]:
+    """Leave out the tables and columns that a SQL source has gained since the schema was closed.
+
+    This is for proposed mappings. A table in ``named`` stays. Each omission gets a note.
+    """
+    has_sql = any(one.table.source_table for one in tables)
+    if not has_sql or (schema := _declared_schema(database)) is None or not schema.is_closed:
+        return list(tables)
+    found = []
+    for one in tables:
+        table, wanted = one.table, {name.lower() for name in named}
+        mapping = schema.declared_part(one) if table.source_table else one.mapping
+        if mapping is not None:
+            found.append(one.with_mapping(mapping, {}))
+        elif wanted & {table.name.lower(), table.source_table.lower()}:
+            found.append(one)
+        else:
+            table.notes.append("the closed schema does not declare this table, so it is left out")
+    return found
+
+
+def _declared_schema(database: ImportTarget | None) -> _DeclaredSchema | None:
+    if database is None:
+        return None
+    try:
+        ((exists, is_closed),) = database.run(_STATE, {})
+    except Neo4jError as error:
+        if not (error.code or "").startswith("Neo.ClientError."):
+            raise
+        return None  # the server is older than 0.7, or the user may not list constraints
+    return _DeclaredSchema(database, is_closed) if exists else None
+
+
 class _DeclaredSchema:
     """A graph type as SHOW CONSTRAINTS lists it."""
 
     def __init__(self, database: ImportTarget, is_closed: bool) -> None:
-        self._is_closed = is_closed
+        self.is_closed = is_closed
         self.implied: dict[str, list[str]] = {}
         self._ends: dict[str, list[str]] = defaultdict(lambda: ["", ""])
         # ``_types[entity][label or type][property]`` is the declared type, or empty if there is
@@ -116,6 +146,34 @@ class _DeclaredSchema:
         labels = self._with_implied(mapping.labels)
         return replace(mapping, labels=labels, columns={**mapping.columns, **columns})
 
+    def undeclared_fallbacks(self, table: MappedTable) -> set[str]:
+        """The properties in which a closed schema lets no node keep a dangling foreign key."""
+        mapping = table.mapping
+        if not self.is_closed:
+            return set()
+        keys = {key for one in mapping.references for key in table.fallback_properties(one)}
+        return keys - self._properties(_NODE, mapping.labels).keys()
+
+    def declared_part(self, table: MappedTable) -> TableMapping | None:
+        """Drop a mapping's undeclared columns and references. None: its rows are undeclared."""
+        mapping, types = table.mapping, self._types[_RELATIONSHIP]
+        entity, names, keys = list(_destinations(table))[-1]
+        if not all(name in self._types[entity] for name in names):
+            return None
+        known = self._properties(entity, names)
+        # A name that a flag has given is refused instead, because it may be misspelled.
+        new = [n for n, key in keys.items() if key == n and not (key in known or n in mapping.key)]
+        references = tuple(one for one in mapping.references if one.type in types)
+        left_out = [
+            *map(repr, new),
+            *(f":{r.type}" for r in mapping.references if r not in references),
+        ]
+        table.table.notes += [
+            f"the closed schema does not declare {name}, so it is left out" for name in left_out
+        ]
+        columns = {name: replace(mapping.column(name), name="") for name in new}
+        return replace(mapping, references=references, columns={**mapping.columns, **columns})
+
     def problems(self, table: MappedTable) -> Iterator[str]:
         mapping = table.mapping
         links = [(mapping.type, [end.label for end in mapping.ends])] if mapping.ends else []
@@ -125,9 +183,14 @@ class _DeclaredSchema:
         for name, ends in links:
             if all(ends) and ends != self._ends[name] == ends[::-1]:
                 yield f":{name} must lead from :{ends[1]} to :{ends[0]}, and not the other way"
-        if not self._is_closed:
+        if not self.is_closed:
             return
-        types = [one.type for one in mapping.references]
+        # A graph type that was inferred from the data lacks the source's empty tables and columns.
+        if table.table.source_table and not table.table.row_count:
+            return
+        has_values = partial(_has_values, table.table)
+        new = [one for one in mapping.references if one.type not in self._types[_RELATIONSHIP]]
+        types = [one.type for one in new if all(map(has_values, one.columns))]
         yield from _undeclared("type", types, self._types[_RELATIONSHIP])
         has_fixed_names = not (mapping.label_columns or mapping.type_column)
         for entity, names, keys in _destinations(table):
@@ -135,7 +198,16 @@ class _DeclaredSchema:
             yield from (unknown := list(_undeclared(noun, names, self._types[entity])))
             if names and has_fixed_names and not unknown:
                 known = self._properties(entity, names)
-                yield from _undeclared(f"property of :{names[0]}", keys.values(), known)
+                used = [key for name, key in keys.items() if key not in known and has_values(name)]
+                yield from _undeclared(f"property of :{names[0]}", used, known)
+
+
+def _has_values(table: Table, column: str) -> bool:
+    """Whether a column may have a value. Only the columns of SQL tables are examined."""
+    if not table.source_table:
+        return True
+    place = table.header.index(column)
+    return any(cell is not None for block in table.blocks() for cell in block.columns[place])
 
 
 def _destinations(table: MappedTable) -> Iterator[tuple[str, Sequence[str], dict[str, str]]]:

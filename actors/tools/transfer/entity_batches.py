@@ -119,6 +119,7 @@ class Batch:
     # node if the referenced node does not exist.
     own_end: int | None = None
     key_values: dict[str, Vector] = field(default_factory=dict)
+    drops_key_values: bool = False  # whether a closed schema has no property for such a value
     # The properties of each row, in place of columns. Only for ``Matching.NEVER``.
     maps: Sequence[Mapping[str, Any]] = ()
 

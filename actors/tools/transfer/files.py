@@ -8,8 +8,9 @@ from __future__ import annotations
 import glob
 import hashlib
 import re
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -23,11 +24,13 @@ from rayft.actors.tools.transfer.mapping.options import (
     RELATIONSHIPS,
     MappingOptions,
     NamedTable,
+    column_among,
 )
 from rayft.actors.tools.transfer.sources.address import SourceAddress, is_address
 from rayft.actors.tools.transfer.sources.external import ExternalSources
-from rayft.actors.tools.transfer.sources.sql_tables import TableRequest, means_table
+from rayft.actors.tools.transfer.sources.sql_tables import Relation, TableRequest, means_table
 from rayft.actors.tools.transfer.tables.arrow_tables import ParquetTable, is_part, parts_in
+from rayft.actors.tools.transfer.tables.csv_columns import parse_header
 from rayft.actors.tools.transfer.tables.csv_tables import CsvTable
 from rayft.actors.tools.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
 from rayft.actors.tools.transfer.tables.json_tables import first_object, json_tables
@@ -65,6 +68,7 @@ _DIGEST_BYTES: Final = 1 << 20
 _NAMED_ADDRESS: Final = re.compile(r"(?:([^=/]*)=)?([^=]*://.*)", re.DOTALL)
 
 Location = Path | SourceAddress
+IgnoresColumn = Callable[[Relation, str], bool]
 
 
 @dataclass
@@ -83,6 +87,8 @@ class Files:
     queries: dict[Path, Mapping[str, str]] = field(default_factory=dict)
     # Access to databases and URLs. If None, only plain local files are read.
     external: ExternalSources | None = None
+    # Whether the mapping that is being saved again ignores a column of a SQL table.
+    was_ignored: IgnoresColumn | None = None
     _exports: dict[Path, dict[Path, DeclaredTable]] = field(default_factory=dict)
 
     @property
@@ -107,7 +113,8 @@ class Files:
         first, count = group[0], len(self.tables)
         if len(group) == 1 and isinstance(first, SourceAddress) and not first.has_files:
             skipped = [text.removesuffix("=skip") for text in options.kind]
-            self.add_database(first, TableRequest(options.table, skipped=skipped), kind, names)
+            request = TableRequest(options.table, {}, skipped, partial(self._needs, options))
+            self.add_database(first, request, kind, names)
             return
         paths = list(map(self.local_path, group))
         if len(paths) == 1 and not kind and paths[0].is_dir() and not lake_format(paths[0]):
@@ -119,6 +126,27 @@ class Files:
         if self.external:
             for named in self.tables[count:]:
                 self.external.show_addresses(named.table)
+
+    def _needs(self, options: MappingOptions, relation: Relation, column: str) -> bool:
+        """Whether a column of a SQL table must be read. An ignored one may still be a key."""
+
+        def values(*texts: str) -> list[str]:
+            pairs = (text.partition("=") for text in texts)
+            return [
+                value for name, _, value in pairs if column_among(relation.name, [column], name)
+            ]
+
+        ids = (name for text in options.id for name in (text, *text.split(",")))
+        links = (*options.start, *options.end, *options.reference, *options.extract)
+        if values(*ids, *links, *options.keep_column):
+            return True
+        if headers := values(*options.column)[-1:]:
+            referring = (name for key in relation.foreign_keys for name in key.columns)
+            is_key = column in (*relation.primary_key, *relation.referred_columns, *referring)
+            return (
+                is_key or parse_header(headers, relation.name, options.reading)[0].role != "IGNORE"
+            )
+        return not (self.was_ignored and self.was_ignored(relation, column))
 
     def add_database(
         self,
@@ -229,6 +257,7 @@ def find_files(
     options: MappingOptions,
     nested: bool = False,
     external: ExternalSources | None = None,
+    was_ignored: IgnoresColumn | None = None,
 ) -> Files:
     """Open all files that a command names.
 
@@ -241,7 +270,7 @@ def find_files(
     Raises:
         FileProblem: a file cannot be read, or its format is unknown.
     """
-    files = Files(nested=nested, external=external)
+    files = Files(nested=nested, external=external, was_ignored=was_ignored)
     for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
         for text in given:
             names, group = _group(text)

@@ -178,7 +178,8 @@ class _BatchWork:
             elif batch.ends[batch.own_end][row] >= 0:
                 # Report the reference only if the row's own node exists. A rejected node has
                 # already been reported.
-                yield Skipped(batch.origin(row), f"{reason}; the value stays a property", True)
+                outcome = "is not stored" if batch.drops_key_values else "stays a property"
+                yield Skipped(batch.origin(row), f"{reason}; the value {outcome}", True)
 
 
 class Importer:

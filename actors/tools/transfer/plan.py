@@ -27,6 +27,7 @@ from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, save_mapping
 from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
 from rayft.actors.tools.transfer.mapping.proposal import Proposal, propose
+from rayft.actors.tools.transfer.mapping.source_graph_type import source_graph_type
 from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.tools.transfer.table_import import constrain_keys, sources_of
 from rayft.actors.tools.transfer.unfinished import unfinished
@@ -64,6 +65,7 @@ def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
     proposal = Proposal(saved.mappings(tables))
     used = [table for table, _ in proposal.tables]
     proposal.notes = [f"{t.origin} is not in the mapping" for t in tables if t not in used]
+    proposal.notes += saved.notes
     return proposal
 
 
@@ -141,9 +143,27 @@ class ImportPlan:
             text = text.replace(unused, "")
         return text + " without extra columns" * options.ignore_extra_columns
 
-    def save(self, path: Path) -> None:
-        """Write the mappings to a file. Raises ``FileProblem`` if another kind of file is there."""
-        save_mapping(path, [(one.table, one.mapping) for one in self.tables], self.options)
+    def save(self, path: Path, earlier: MappingFile | None = None) -> ImportPlan:
+        """Write the mappings to a file, with the edits of the file ``earlier`` that is there.
+
+        Returns the plan as it was saved. Raises ``FileProblem`` if another kind of file is there.
+        """
+        named = {one.table: one for one in self.files.tables}
+        save_mapping(
+            path, [(named[t.table], t.mapping) for t in self.tables], self.options, earlier
+        )
+        if earlier is None:
+            return self
+        pairs = MappingFile(path).mappings([t.table for t in self.tables], allows_missing=True)
+        tables = [MappedTable(table, mapping, append=self.append) for table, mapping in pairs]
+        return replace(
+            self, tables=tables, notes=[*self.notes, *map(self.files.shown, earlier.notes)]
+        )
+
+    def graph_type(self, database: ImportTarget | None, report: ImportReport | None = None) -> str:
+        """The graph type that the catalog of a SQL source gives; empty for other sources."""
+        has_dangling = bool(report and report.skipped_references)
+        return source_graph_type(self.tables, database, has_dangling=has_dangling)
 
     def refuse_doubles(self, database: ImportTarget) -> None:
         """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""

@@ -9,7 +9,7 @@ from uuid import uuid4
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, rows_if_allowed
-from rayft.actors.tools.transfer.constraints import read_constraints
+from rayft.actors.tools.transfer.constraints import key_constraint_name, read_constraints
 from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import Batch, ImportInput
@@ -139,14 +139,21 @@ def repeated_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Iter
 
 def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> None:
     """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one."""
+    sources = {
+        (t.mapping.labels[:1], t.mapping.key_properties): t.table.source_table for t in tables
+    }
     for label, key in _unconstrained_keys(database, tables):
+        name = ""
+        if source := sources.get(((label,), key)):
+            name = key_constraint_name(label, source)
+            # The name is taken if the table had another key before.
+            is_free = all(one.name != name for one in read_constraints(database))
+            name = f"{quoted_name(name)} " if is_free else ""
         properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
         pattern = f"(n:{quoted_name(label)})"
+        rule = f"FOR {pattern} REQUIRE ({properties}) IS UNIQUE"
         try:
-            database.run(
-                f"CREATE CONSTRAINT IF NOT EXISTS FOR {pattern} REQUIRE ({properties}) IS UNIQUE",
-                {},
-            )
+            database.run(f"CREATE CONSTRAINT {name}IF NOT EXISTS {rule}", {})
         except Neo4jError as error:
             # Two errors are tolerated. An existing index on the key finds nodes just as well, and
             # an import must not drop it. And a user who may write rows may lack the privilege to

@@ -25,7 +25,7 @@ from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, sto
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import Location, find_files
 from rayft.actors.tools.transfer.mapping.description import describe
-from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
+from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, earlier_mapping
 from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
 from rayft.actors.tools.transfer.plan import (
     SKIPPED_MAX,
@@ -75,7 +75,7 @@ def import_files(
     if not (has_files or arguments["undo"] or arguments["forget"]):
         raise TypeError("import_files needs files or folders")
     options, database = _options(arguments), BatchWriter(runner)
-    with _sources(arguments) as external:
+    with _sources(arguments, database) as external:
         locations = list(map(_location, paths))
         lines = [] if arguments["save_mapping"] else _clean(database, arguments)
         if not has_files:
@@ -85,8 +85,8 @@ def import_files(
         lines += [f"note: {_reworded(note)}" for note in plan.notes]
         lines += [f"note: to {offer.meaning}, add {_arguments(offer)}" for offer in plan.offers]
         if target := arguments["save_mapping"]:
-            plan.save(Path(target).expanduser())
-            return FileImportSummary(report="\n".join([*lines, f"Wrote {target}"]))
+            text = "\n".join([*lines, f"Wrote {target}"])
+            return FileImportSummary(report=text, graph_type=plan.graph_type(database))
         most = arguments["bad_tolerance"]
         try:
             with carried_out(database, plan, _progress, skipped_max=most) as report:
@@ -94,12 +94,14 @@ def import_files(
         except KeyboardInterrupt as interrupt:
             interrupt.add_note(_INTERRUPTED)
             raise
+        graph_type = plan.graph_type(database, report)
     lines += [f"note: {_reworded(note)}" for note in plan.late_notes()]
     if problems:
         warnings.warn("\n".join(problems), stacklevel=3)
     skipped = report.skipped_count - report.skipped_references
     text = "\n".join([*lines, *report.summary(), *problems])
-    return FileImportSummary(report.nodes, report.relationships, report.existing, skipped, text)
+    counts = report.nodes, report.relationships, report.existing, skipped
+    return FileImportSummary(*counts, report=text, graph_type=graph_type)
 
 
 def refresh_files(
@@ -116,7 +118,7 @@ def refresh_files(
     if not (paths or any(arguments[name] for name in _OF_FILES)):
         raise TypeError("refresh_files needs files or folders")
     options, database = _options(arguments), BatchWriter(runner)
-    with _sources(arguments) as external:
+    with _sources(arguments, database) as external:
         locations = list(map(_location, paths))
         plan = _plan(database, locations, options, arguments, external, refreshes=True)
         with notebook_progress(plan.row_count) as progress:
@@ -125,11 +127,14 @@ def refresh_files(
 
 
 @contextmanager
-def _sources(arguments: Mapping[str, Any]) -> Iterator[ExternalSources]:
+def _sources(
+    arguments: Mapping[str, Any], database: ImportTarget | None = None
+) -> Iterator[ExternalSources]:
     """Provide access to external sources, and translate the import's errors."""
     password = arguments["source_password"] or os.environ.get(PASSWORD_VARIABLE, "")
     try:
-        with ExternalSources(SourceLogin(arguments["source_username"], password)) as external:
+        login = SourceLogin(arguments["source_username"], password)
+        with ExternalSources(login, database) as external:
             yield external
     except Refusal as refusal:
         raise refusal.error from None
@@ -214,7 +219,8 @@ def _plan(
     refreshes: bool = False,
 ) -> ImportPlan:
     named = arguments["nodes"], arguments["relationships"]
-    nested = stores_nested(database)
+    nested, earlier = stores_nested(database), None
+    target = Path(arguments["save_mapping"]).expanduser() if arguments["save_mapping"] else None
     if arguments["mapping"]:
         if options != MappingOptions() or any(named):
             raise FileProblem(
@@ -226,9 +232,12 @@ def _plan(
         files = saved.open_files(paths, options, nested, external)
         proposal = saved_proposal(files, saved)
     else:
-        files = find_files(paths, *named, options, nested, external)
+        earlier = earlier_mapping(target) if target else None
+        ignored = earlier.ignores if earlier else None
+        files = find_files(paths, *named, options, nested, external, ignored)
         proposal = propose_for(files, options, database, refreshes=refreshes)
-    return ImportPlan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
+    plan = ImportPlan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
+    return plan.save(target, earlier) if target else plan
 
 
 def _arguments(choice: Choice) -> str:

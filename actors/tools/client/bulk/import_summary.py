@@ -29,9 +29,14 @@ class FileImportSummary(ImportSummary):
 
     ``report`` says what each table has become, what was guessed, and which rows were left out.
     Printing the summary shows it, and so does a notebook.
+
+    If the source is PostgreSQL or MySQL, ``graph_type`` is the graph type that its catalog gives,
+    as the text that follows ``ALTER CURRENT GRAPH TYPE SET``. It includes the database's other
+    constraints.
     """
 
     report: str = field(default="", repr=False)
+    graph_type: str = field(default="", repr=False)
 
     def __str__(self) -> str:
         return self.report

@@ -34,13 +34,17 @@ class MappingDraft:
     references: dict[str, Reference] = field(default_factory=dict)  # keyed by their first column
     is_open: bool = False  # whether the user must still answer a question about this table
     type_column: str = ""
+    # The label and the relationship type that an earlier import has given the table.
+    label: str = ""
+    type: str = ""
+    kept: set[str] = field(default_factory=set)  # the foreign key columns that are also stored
 
     @property
     def labels(self) -> tuple[str, ...]:
         may_lack_labels = self.profile.with_role("ID") and not self.profile.is_gremlin
         if self.named.names or self.profile.with_role("LABEL") or may_lack_labels:
             return self.named.names
-        return (names.label_of(self.subject),)
+        return (self.label or names.label_of(self.subject),)
 
     @property
     def plain_columns(self) -> list[str]:
@@ -173,7 +177,7 @@ class MappingDraft:
                 # A node without a key is matched by its properties, so it keeps its foreign key
                 # columns as properties.
                 stays = not is_relationship and (name in self.key or not self.key)
-                columns[name] = column if stays else replace(column, name="")
+                columns[name] = column if stays or name in self.kept else replace(column, name="")
         for name, column in columns.items():
             is_empty = name in profile.unnamed and not profile.samples[name]
             is_unused = is_empty or name in self.unused_row_numbers
@@ -192,7 +196,7 @@ class MappingDraft:
         type_column = self.type_column or "".join(profile.with_role("TYPE")[:1])
         kind = "".join(self.named.names[:1])
         if not (kind or type_column):
-            kind = names.type_of_table(profile.table.name, self.subject)
+            kind = self.type or names.type_of_table(profile.table.name, self.subject)
         start, end = self.ends
         return replace(common, type=kind, type_column=type_column, start=start, end=end)
 

@@ -35,6 +35,12 @@ WITH v WHERE v IS NOT NULL WITH v LIMIT 1000
 RETURN collect(valueType(v)),
     collect(CASE WHEN v IS :: STRING THEN left(v, 40) WHEN v IS :: FLOAT THEN v ELSE 0 END)
 """
+_KEYS: Final = "MATCH (x:{}) WITH x LIMIT 1000 UNWIND keys(x) AS key RETURN DISTINCT key"
+_BESIDE: Final = """
+MATCH (x:{label}) WITH x LIMIT 1000
+RETURN count(x.{name}),
+    count(CASE WHEN x.{name} IS NULL AND EXISTS {{ (x)-[:{type}]->() }} THEN 1 END)
+"""
 
 
 class GraphTypes:
@@ -43,6 +49,7 @@ class GraphTypes:
     def __init__(self, database: ImportTarget) -> None:
         self._database = database
         self._known: dict[tuple[str, str, bool], str] = {}
+        self._properties: dict[str, set[str]] = {"": set()}
 
     @cached_property
     def constraints(self) -> list[Constraint]:
@@ -66,6 +73,34 @@ class GraphTypes:
 
     def is_indexed(self, label: str, name: str) -> bool:
         return has_range_index(self._database, label, (name,))
+
+    def properties_of(self, label: str) -> set[str]:
+        """The properties of a label's oldest nodes, and those that its constraints name."""
+        if label not in self._properties:
+            rows = self._database.run(_KEYS.format(quoted_name(label)), {})
+            own = (one for one in self.constraints if one.of_nodes and one.owner == label)
+            self._properties[label] = {key for (key,) in rows}.union(*(c.properties for c in own))
+        return self._properties[label]
+
+    def has_beside(self, label: str, name: str, relationship_type: str) -> bool:
+        """Whether a label's nodes keep a foreign key as a property, beside its relationship."""
+        if name not in self.properties_of(label):
+            return False
+        parts = {"label": label, "name": name, "type": relationship_type}
+        query = _BESIDE.format(**{part: quoted_name(text) for part, text in parts.items()})
+        ((having, lacking),) = self._database.run(query, {})
+        required = (
+            one.properties for one in self.constraints if one.is_required and one.owner == label
+        )
+        return (having > 0 and not lacking) or any(name in key for key in required)
+
+    def has_values(self, owner: str, name: str, condition: str, *, of_nodes: bool) -> bool:
+        """Whether some value ``v`` of a label's or type's property meets a Cypher condition."""
+        pattern = (_NODES if of_nodes else _RELATIONSHIPS).format(quoted_name(owner))
+        query = (
+            f"MATCH {pattern} WITH x.{quoted_name(name)} AS v WHERE {condition} RETURN 1 LIMIT 1"
+        )
+        return bool(name and self._database.run(query, self._first_imported_ids))
 
     def type_of(self, owner: str, name: str, *, of_nodes: bool) -> str:
         """The type of the property ``name`` of a label or type; empty if the graph has none."""

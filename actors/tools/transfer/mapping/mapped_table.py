@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from copy import copy
 from dataclasses import replace
 from typing import Any, Final
 
@@ -30,6 +31,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 __all__ = ["MappedTable", "ends_in_footer"]
 
 _SHOWN_CHARS: Final = 240
+_NULL_ENDS: Final = "rows with a null in place of their start or end give no relationship"
 _TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?", re.IGNORECASE)
 
 
@@ -39,7 +41,7 @@ class MappedTable:
     With ``append``, rows without a key are not matched with equal ones in the graph.
     ``implied_labels`` maps a label to the additional labels that a node gets when a reference
     creates it. ``added_labels`` are the mapping's labels that come from the graph type, and not
-    from the user.
+    from the user. ``undeclared`` are the properties that a closed schema would refuse.
 
     Raises:
         FileProblem: the mapping does not fit the table.
@@ -53,13 +55,15 @@ class MappedTable:
         append: bool = False,
         implied_labels: Mapping[str, Sequence[str]] | None = None,
         added_labels: Sequence[str] = (),
+        undeclared: Collection[str] = (),
     ) -> None:
         mapping.validate(table.origin, table.header)
-        table.text_columns = {n for n, column in mapping.columns.items() if column.type == "string"}
+        table.read_as = {name: column.type for name, column in mapping.columns.items()}
         self.table = table
         self.mapping = mapping
         self.added_labels = added_labels
         self._append = append
+        self._undeclared = undeclared
         self._implied_labels = implied_labels or {}
         self._own_columns = mapping.own_columns(table.header)
         # Rows whose ids are not stored as properties come from an export, and are never matched
@@ -79,7 +83,10 @@ class MappedTable:
             self._matching = Matching.NEVER
 
     def with_mapping(
-        self, mapping: TableMapping, implied_labels: Mapping[str, Sequence[str]]
+        self,
+        mapping: TableMapping,
+        implied_labels: Mapping[str, Sequence[str]],
+        undeclared: Collection[str] = (),
     ) -> MappedTable:
         return MappedTable(
             self.table,
@@ -87,7 +94,24 @@ class MappedTable:
             append=self._append,
             implied_labels=implied_labels,
             added_labels=[label for label in mapping.labels if label not in self.mapping.labels],
+            undeclared=undeclared,
         )
+
+    def with_table(self, table: Table) -> MappedTable:
+        """Apply the same mapping to other rows, in a table with the same header."""
+        other = copy(self)
+        other.table, table.read_as = table, self.table.read_as
+        return other
+
+    def fallback_properties(self, reference: Reference) -> dict[str, str]:
+        """The {property: column} in which a node keeps a foreign key that finds no node."""
+        mapping = self.mapping
+        taken = {mapping.column(name).name for name in self._own_columns}
+        return {
+            f"{name} of {reference.label}" if name in taken else name: name
+            for name in reference.columns
+            if not mapping.column(name).name
+        }
 
     def nodes(self) -> Iterator[Batch]:
         mapping = self.mapping
@@ -125,7 +149,11 @@ class MappedTable:
 
     def relationships(self) -> Iterator[Batch]:
         if self.mapping.ends:
-            yield from map(self._relationships, self._rows())
+            ends = [name for end in self.mapping.ends for name in end.columns]
+            for rows in self._rows([name for name in ends if name in self.table.nullable_columns]):
+                if rows.others and _NULL_ENDS not in self.table.notes:
+                    self.table.notes.append(_NULL_ENDS)
+                yield self._relationships(rows)
         for reference in self.mapping.references:
             for rows in self._rows(reference.columns):
                 yield self._foreign_keys(rows, reference)
@@ -168,17 +196,16 @@ class MappedTable:
     ) -> Batch:
         """Build a foreign key's batch. ``keys`` has the rows' own ids, then the referenced ids."""
         mapping, own_end = self.mapping, int(reference.reverse)
-        taken = {mapping.column(name).name for name in self._own_columns}
+        fallbacks = self.fallback_properties(reference)
         values = {
-            f"{name} of {reference.label}" if name in taken else name: rows.vector(name)
-            for name in reference.columns
-            if not mapping.column(name).name
+            key: rows.vector(n) for key, n in fallbacks.items() if key not in self._undeclared
         }
         batch = rows.batch(
             *rows.names((), [reference.type]), keys[::-1] if own_end else keys, values
         )
         single = (own_end, reference.label) if mapping.key else None
         batch = replace(batch, properties={}, key_values=batch.properties)
+        batch = replace(batch, drops_key_values=len(values) < len(fallbacks))
         return replace(batch, match_by=(), single=single, own_end=own_end)
 
     def _own_keys(self, rows: _RowConverter) -> Keys:

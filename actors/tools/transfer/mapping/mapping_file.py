@@ -10,92 +10,48 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import fields, replace
+from functools import partial
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Final
 
 import msgspec
 import yaml
 
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import Files, Location
+from rayft.actors.tools.transfer.mapping.mapping_edits import (
+    updated_entry,
+    with_saved_names,
+    without_references_to,
+)
+from rayft.actors.tools.transfer.mapping.mapping_entries import (
+    IGNORE,
+    ColumnEntry,
+    MappingDocument,
+    TableEntry,
+)
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
-from rayft.actors.tools.transfer.mapping.options import MappingOptions
+from rayft.actors.tools.transfer.mapping.options import MappingOptions, NamedTable
 from rayft.actors.tools.transfer.sources.address import SourceAddress, is_address
 from rayft.actors.tools.transfer.sources.external import ExternalSources
-from rayft.actors.tools.transfer.sources.sql_tables import TableRequest
+from rayft.actors.tools.transfer.sources.sql_tables import (
+    Relation,
+    SqlTable,
+    TableRequest,
+    listed,
+    means_table,
+)
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn, is_type
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.tables.table import RAY_PART, Table
 from rayft.actors.tools.transfer.tables.type_guess import DATABASE_NULLS
 from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, TextConventions
 
-__all__ = ["MappingFile", "save_mapping"]
+__all__ = ["MappingFile", "earlier_mapping", "save_mapping"]
 
-
-class _Strict(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
-    """The base of a mapping file's entries, for which a misspelled field is an error."""
-
-
-class _ColumnEntry(_Strict):
-    """A column's entry in a mapping file. By default, the property is named after the column."""
-
-    type: str
-    property: str | None = None  # empty: the column is not stored
-    decimal: Literal["", ",", "."] = ""
-    dates: Literal["", "dmy", "mdy"] = ""
-    nulls: tuple[str, ...] = ()
-    timezone: str = "Z"
-    array_delimiter: str = ";"
-    escaped: bool = False
-    trim_members: bool = False
-    keep_misfits: bool = False
-
-
-class _ReferenceEntry(_Strict):
-    columns: tuple[str, ...]
-    label: str = ""
-    key: tuple[str, ...] = ()
-    space: str | None = None
-    type: str = ""
-    reverse: bool = False
-    create: bool = False
-    properties: tuple[str, ...] = ()
-
-
-class _TableEntry(_Strict):
-    """A table's entry in a mapping file, with the fields of its ``TableMapping``."""
-
-    table: str
-    files: tuple[str, ...] = ()  # paths or addresses; by default the document's source
-    query: str = ""  # SQL whose result is the table
-    delimiter: str = ""
-    dialect: str = ""
-    # The default decimal separator and date order, for columns that specify none.
-    decimal: Literal["", ",", "."] = ""
-    dates: Literal["", "dmy", "mdy"] = ""
-    labels: tuple[str, ...] = ()
-    type: str = ""
-    key: tuple[str, ...] = ()
-    unique: bool = True
-    space: str | None = None
-    start: _ReferenceEntry | None = None
-    end: _ReferenceEntry | None = None
-    references: tuple[_ReferenceEntry, ...] = ()
-    label_columns: tuple[str, ...] = ()
-    type_column: str = ""
-    skip_footer: bool = False
-    keep_blanks: bool = False
-    columns: dict[str, str | _ColumnEntry] = {}
-
-
-class _MappingDocument(_Strict, kw_only=True):
-    source: str = ""
-    tables: list[_TableEntry]
-    delimiter: str = ""
-    encoding: str = ""
-    dialect: str = ""
-    ignore_extra_columns: bool = False
+_SAVE_AGAIN: Final = "Saving the mapping again adds what is new, and keeps your edits"
 
 
 class MappingFile:
@@ -104,7 +60,7 @@ class MappingFile:
     def __init__(self, path: Path) -> None:
         self._path = path
         try:
-            document = msgspec.convert(yaml.safe_load(path.read_bytes()), _MappingDocument)
+            document = msgspec.convert(yaml.safe_load(path.read_bytes()), MappingDocument)
         except yaml.MarkedYAMLError as error:
             # Omit the error's full text, because it quotes the line, which may hold a password.
             line = f" in line {error.problem_mark.line + 1}" if error.problem_mark else ""
@@ -113,7 +69,8 @@ class MappingFile:
             ) from None
         except (yaml.YAMLError, msgspec.ValidationError) as error:
             raise FileProblem(f"{path} is not a valid mapping file: {error}") from None
-        self._entries = document.tables
+        self.document, self._entries = document, document.tables
+        self.notes: list[str] = []  # what ``mappings`` and ``updated`` have to report
         for entry in self._entries:
             entry.files = entry.files or tuple(filter(None, [document.source]))
         if {document.dialect, *(entry.dialect for entry in self._entries)} - {"", *DIALECTS}:
@@ -143,15 +100,22 @@ class MappingFile:
                 files.add(group, options)
             elif isinstance(first, SourceAddress) and not first.has_files:
                 names = [entry.table for entry in entries if not entry.query]
-                files.add_database(first, TableRequest(names, queries))
+                files.add_database(
+                    first, TableRequest(names, queries, needs=partial(_needs, entries))
+                )
             else:
                 files.queries[path := files.local_path(first)] = queries
                 files.add([path], options)
         return files
 
+    def ignores(self, relation: Relation, column: str) -> bool:
+        """Whether the file says that a column of a SQL table is not to be read."""
+        own = _entries_of(self._entries, relation)
+        return bool(own) and all(entry.ignores(column) for entry in own)
+
     def _inputs(
         self, given: Sequence[Location]
-    ) -> Iterator[tuple[list[Location], list[_TableEntry]]]:
+    ) -> Iterator[tuple[list[Location], list[TableEntry]]]:
         """Yield each input to open, with the mapping file's entries that may apply to it."""
         for location in given:
             own = [entry for entry in self._entries if entry.files == (str(location),)]
@@ -161,7 +125,7 @@ class MappingFile:
             group = [SourceAddress.parse(n) if is_address(n) else folder / n for n in names]
             yield group, [entry for entry in self._entries if entry.files == names]
 
-    def _tables_of(self, entry: _TableEntry, tables: Sequence[Table]) -> list[Table]:
+    def _tables_of(self, entry: TableEntry, tables: Sequence[Table]) -> list[Table]:
         """The tables with an entry's name. If several match, the entry's files break the tie."""
         file_names = [Path(name).name for name in entry.files]
 
@@ -180,14 +144,19 @@ class MappingFile:
         exact = [t for t in named if own and own in (_absolute(t.sources), _absolute(t.paths))]
         return exact or named
 
-    def mappings(self, tables: Sequence[Table]) -> list[tuple[Table, TableMapping]]:
+    def mappings(
+        self, tables: Sequence[Table], *, allows_missing: bool = False
+    ) -> list[tuple[Table, TableMapping]]:
         """Pair each mapping with its table.
 
-        Raises ``FileProblem`` for a missing table or column.
+        Tables and columns that the file does not list are left out, with a note. Raises
+        ``FileProblem`` for a missing table or column, unless ``allows_missing`` excuses the table.
         """
         found = []
         for entry in self._entries:
             named = self._tables_of(entry, tables)
+            if allows_missing and not named:
+                continue
             if entry.query and not named:
                 raise FileProblem(
                     f"{self._path}: the query of {entry.table!r} needs PostgreSQL, MySQL or SQLite "
@@ -200,9 +169,87 @@ class MappingFile:
                     f"{there}"
                 )
             found.append((named[0], self._mapping(entry, named[0])))
-        return found
+        self._note_new_tables([table for table, _ in found])
+        return [(table, self._with_keys_stored(table, mapping, found)) for table, mapping in found]
 
-    def _mapping(self, entry: _TableEntry, table: Table) -> TableMapping:
+    def _note_new_tables(self, mapped: Sequence[Table]) -> None:
+        of_sql = [table for table in mapped if isinstance(table, SqlTable)]
+        known = {one.name for table in of_sql for one in (table.relation, *table.relation.members)}
+        there = {name for table in of_sql for name in table.neighbours()}
+        if new := sorted(there - known - {*self.document.seen_tables}):
+            self.notes.append(
+                f"{self._path} lacks these tables of the source, so they are left out: "
+                f"{listed(new)}. {_SAVE_AGAIN}"
+            )
+
+    def _with_keys_stored(
+        self, table: Table, mapping: TableMapping, found: Sequence[tuple[Table, TableMapping]]
+    ) -> TableMapping:
+        """Store the foreign key columns by which other tables' references find these nodes."""
+        used = (one for _, other in found for one in (*other.ends, *other.references))
+        wanted = {key for one in used if (one.label,) == mapping.labels[:1] for key in one.key}
+        wanted -= {mapping.column(name).name for name in table.header}
+        lacking = wanted.intersection(name for one in mapping.references for name in one.columns)
+        self.notes += [f"{table.origin}: {n!r} is stored, as a reference needs it" for n in lacking]
+        columns = {name: replace(mapping.column(name), name=name) for name in lacking}
+        return replace(mapping, columns={**mapping.columns, **columns})
+
+    def updated(
+        self, new: MappingDocument, tables: Sequence[NamedTable], options: MappingOptions
+    ) -> MappingDocument:
+        """Merge the proposal ``new``, which has an entry for each of ``tables``, into this file.
+
+        If they have no table in common, the proposal replaces the file.
+        """
+        opened = [named.table for named in tables]
+        proposed = dict(zip(opened, zip(deepcopy(new.tables), tables, strict=True), strict=True))
+        matches = [(entry, self._tables_of(entry, opened)[:1]) for entry in self._entries]
+        pairs = [(entry, deepcopy(proposed[t][0])) for entry, found in matches for t in found]
+        if not pairs:
+            return new
+        listed_tables = {table for _, found in matches for table in found}
+        unlisted = [table for table in opened if table not in listed_tables]
+        removed = [t for t in unlisted if self._was_removed(proposed[t][1], options)]
+        absent = {label for table in removed for label in proposed[table][0].labels[:1]}
+        for entry, _ in proposed.values():
+            without_references_to(entry, absent)
+            with_saved_names(entry, pairs)
+        entries = []
+        for entry, found in matches:
+            if found:
+                entry, notes = updated_entry(entry, *proposed[found[0]], options)
+                self.notes += [f"{found[0].origin}: {note}" for note in notes]
+            elif f"{entry.table}=skip".lower() in map(str.lower, options.kind):
+                continue
+            elif not self._still_exists(entry, opened):
+                self.notes.append(f"{entry.table} is gone, and was removed from the mapping")
+                continue
+            entries.append(entry)
+        for table in unlisted:
+            if table in removed:
+                self.notes.append(f"{table.origin} stays out of the mapping, as seen_tables has it")
+            else:
+                entries.append(proposed[table][0])
+                self.notes.append(f"{table.origin} is new, and was added to the mapping")
+        files = options.of_files(self.options)
+        seen = tuple(sorted({*new.seen_tables, *self.document.seen_tables}))
+        return _document(entries, files, seen)
+
+    def _was_removed(self, named: NamedTable, options: MappingOptions) -> bool:
+        """Whether a table without an entry was left out on purpose, and no flag asks for it now."""
+        table, asked = named.table, {name.lower() for name in options.table}
+        is_asked = named.kind or asked & {table.name.lower(), table.part.lower()}
+        return table.name in self.document.seen_tables and not is_asked
+
+    def _still_exists(self, entry: TableEntry, opened: Sequence[Table]) -> bool:
+        """Whether the source may still have the table of an entry that this run has not opened."""
+        for table in opened:
+            if isinstance(table, SqlTable) and entry.files == tuple(table.sources):
+                known = (_entries_of([entry], one) for one in table.catalog.values())
+                return bool(entry.query) or any(known)
+        return all(is_address(name) or (self._path.parent / name).exists() for name in entry.files)
+
+    def _mapping(self, entry: TableEntry, table: Table) -> TableMapping:
         values = {field.name: getattr(entry, field.name) for field in fields(TableMapping)}
         values["start"], values["end"] = (
             end and Reference(**msgspec.structs.asdict(end)) for end in (entry.start, entry.end)
@@ -212,8 +259,10 @@ class MappingFile:
         )
         values["columns"] = columns = {}
         for name, given in entry.columns.items():
+            if name not in table.header and entry.ignores(name):
+                continue
             if isinstance(given, str):
-                given = _ColumnEntry("string", "") if given == "ignore" else _ColumnEntry(given)
+                given = ColumnEntry("string", "") if given == IGNORE else ColumnEntry(given)
             if not is_type(given.type):
                 raise FileProblem(f"{self._path}: the type {given.type!r} of {name!r} is unknown")
             nulls = frozenset(given.nulls)
@@ -235,28 +284,83 @@ class MappingFile:
         # The key of a numbered table is generated, and is not a column of its file.
         for name in table.primary_key if table.is_numbered else ():
             columns.setdefault(name, ImportColumn(""))
+        # A query names its columns itself.
+        for name in () if entry.query else (*table.header, *table.unread):
+            if not (name in columns or name in entry.columns or name in entry.used_columns):
+                columns |= {name: ImportColumn("", type=NATIVE)} if name in table.header else {}
+                self.notes.append(
+                    f"{table.origin}: {self._path} lacks the column {name!r}, so it is left out. "
+                    f"{_SAVE_AGAIN}"
+                )
         mapping = TableMapping(**values)
         mapping.validate(table.origin, table.header)
-        used = [c for one in (*mapping.ends, *mapping.references) for c in one.columns]
-        used += [*mapping.label_columns, mapping.type_column]
-        for name in () if entry.query else table.header:  # a query names its columns itself
-            if name not in columns and name not in used:
-                raise FileProblem(
-                    f"{self._path} does not list the column {name!r} of {table.origin}. Give it a "
-                    "type there, or 'ignore'"
-                )
         return mapping
 
 
+def _entries_of(entries: Sequence[TableEntry], relation: Relation) -> list[TableEntry]:
+    return [
+        entry
+        for entry in entries
+        if bool(entry.query) != bool(relation.schema)
+        and means_table(entry.table, relation.name, relation.qualified_name)
+    ]
+
+
+def _needs(entries: Sequence[TableEntry], relation: Relation, column: str) -> bool:
+    """Whether one of a mapping's entries imports or uses a column."""
+    own = _entries_of(entries, relation)
+    return not own or any(
+        not entry.ignores(column)
+        and (entry.query or column in entry.columns or column in entry.used_columns)
+        for entry in own
+    )
+
+
+def earlier_mapping(path: Path) -> MappingFile | None:
+    """Read the mapping that saving to ``path`` will update, if there is one.
+
+    Raises ``FileProblem`` if it is not valid, because its edits would be lost.
+    """
+    if not (path.is_file() and _is_mapping(path)):
+        return None
+    try:
+        return MappingFile(path)
+    except FileProblem as error:
+        raise FileProblem(f"{error}. Correct or delete it, and save again") from None
+
+
 def save_mapping(
-    path: Path, tables: Sequence[tuple[Table, TableMapping]], options: MappingOptions
+    path: Path,
+    tables: Sequence[tuple[NamedTable, TableMapping]],
+    options: MappingOptions,
+    earlier: MappingFile | None = None,
 ) -> None:
-    """Write mappings to a YAML file from which ``MappingFile`` reads them again.
+    """Write mappings to a YAML file, with the edits of the file ``earlier`` that is there.
 
     Raises ``FileProblem`` if another kind of file is there, as when the flag's value was forgotten.
     """
     if path.is_file() and path.stat().st_size and not _is_mapping(path):
         raise FileProblem(f"{path} exists already, and is not a mapping; choose another name")
+    entries = _entries(path, [(named.table, mapping) for named, mapping in tables], options)
+    seen = {named.table.name for named, _ in tables}
+    seen.update(n for t, _ in tables if isinstance(t.table, SqlTable) for n in t.table.neighbours())
+    document = _document(entries, options, tuple(sorted(seen)) if len(seen) > 1 else ())
+    if earlier is None:
+        path.write_text(_text(document), "utf-8")
+        return
+    before, old = _text(earlier.document), path.read_bytes()
+    if (
+        text := _text(earlier.updated(document, [named for named, _ in tables], options))
+    ) != before:
+        if re.search(rb"(?m)(^|\s)#", old):
+            (copy := path.with_name(f"{path.name}.bak")).write_bytes(old)
+            earlier.notes.append(f"the comments of {path} are kept only in {copy}")
+        path.write_text(text, "utf-8")
+
+
+def _entries(
+    path: Path, tables: Sequence[tuple[Table, TableMapping]], options: MappingOptions
+) -> list[TableEntry]:
     entries = []
     for table, mapping in tables:
         values: dict[str, Any] = msgspec.to_builtins(replace(mapping, columns={}))
@@ -265,7 +369,7 @@ def save_mapping(
             for one in table.sources
         ]
         values["query"] = table.query
-        entry = msgspec.convert({"table": table.name, **values}, _TableEntry)
+        entry = msgspec.convert({"table": table.name, **values}, TableEntry)
         columns = {name: mapping.column(name) for name in table.header}
         entry.delimiter = "" if options.delimiter or table.delimiter == "," else table.delimiter
         entry.dialect = "" if options.dialect else table.dialect
@@ -276,30 +380,44 @@ def save_mapping(
             entry.decimal = ""  # a declared double column accepts either decimal separator
         columns = _with_all_nulls(columns, table, options)
         entry.columns = {name: _written(name, column) for name, column in columns.items()}
+        entry.columns |= dict.fromkeys(table.unread, IGNORE)
         entry.keep_blanks = table.is_text and not mapping.column(table.header[0]).trimmed
         entries.append(entry)
-    whole = _MappingDocument(
+    return entries
+
+
+def _document(
+    entries: list[TableEntry], options: MappingOptions, seen_tables: tuple[str, ...]
+) -> MappingDocument:
+    return MappingDocument(
         tables=entries,
         delimiter=options.delimiter,
         encoding=options.encoding,
         dialect=options.dialect,
         ignore_extra_columns=options.ignore_extra_columns,
+        seen_tables=seen_tables,
     )
-    sources = {name for entry in entries for name in entry.files}
-    if len(sources) == 1 and is_address(min(sources)):
-        whole.source = min(sources)
-        for entry in entries:
+
+
+def _text(given: MappingDocument) -> str:
+    whole = deepcopy(given)
+    sources = {entry.files for entry in whole.tables}
+    whole.source = ""
+    if len(sources) == 1 and len({*min(sources)}) == 1 and is_address(min(sources)[0]):
+        whole.source = min(sources)[0]
+        for entry in whole.tables:
             entry.files = ()
     document = msgspec.json.decode(msgspec.json.encode(whole))
+    if not whole.seen_tables:
+        document.pop("seen_tables", None)
     for written in document["tables"]:
         ends = written.get("start"), written.get("end")
         for part in (written, *ends, *written.get("references", ())):
             for name in [name for name, value in (part or {}).items() if value == []]:
                 del part[name]
-    text = yaml.safe_dump(
+    return yaml.safe_dump(
         document, sort_keys=False, allow_unicode=True, default_flow_style=None, width=100
     )
-    path.write_text(text, "utf-8")
 
 
 def _absolute(sources: Sequence[Path | str]) -> list[str]:
@@ -315,7 +433,7 @@ def _conventions(columns: Mapping[str, ImportColumn]) -> tuple[str, str]:
 
 
 def _with_conventions(
-    columns: Mapping[str, ImportColumn], entry: _TableEntry, table: Table
+    columns: Mapping[str, ImportColumn], entry: TableEntry, table: Table
 ) -> dict[str, ImportColumn]:
     """Apply the table's decimal separator and date order to the columns that specify none."""
     decimal, dates = _conventions(columns)  # mapping files of 0.6.0 store these only per column
@@ -355,9 +473,9 @@ def _is_mapping(path: Path) -> bool:
         return re.search(rb"""(?m)^[{ "']*tables["' ]*:""", file.read(2**16)) is not None
 
 
-def _written(name: str, column: ImportColumn) -> str | _ColumnEntry:
+def _written(name: str, column: ImportColumn) -> str | ColumnEntry:
     reading = column.reading
-    written = _ColumnEntry(
+    written = ColumnEntry(
         column.type,
         None if column.name == name else column.name,
         reading.decimal.replace(UNKNOWN_DECIMAL, ""),  # type: ignore[arg-type]
@@ -369,4 +487,4 @@ def _written(name: str, column: ImportColumn) -> str | _ColumnEntry:
         column.trims_members,
         column.keeps_misfits,
     )
-    return column.type if written == _ColumnEntry(column.type) else written
+    return column.type if written == ColumnEntry(column.type) else written

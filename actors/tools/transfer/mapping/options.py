@@ -20,6 +20,7 @@ __all__ = [
     "MappingOptions",
     "NamedTable",
     "Question",
+    "column_among",
     "column_in",
 ]
 
@@ -80,6 +81,7 @@ class MappingOptions:
     # For files with the headers of neo4j-admin:
     id_type: str = ""
     trim_strings: bool = False
+    keep_column: tuple[str, ...] = ()  # COLUMN, or * for all foreign keys
 
     @property
     def reading(self) -> TextConventions:
@@ -135,12 +137,17 @@ class MappingOptions:
 
 def column_in(table: Table, text: str) -> str:
     """Resolve ``COLUMN`` or ``TABLE.COLUMN`` to a column of ``table``, or "" if none matches."""
+    return column_among(table.name, table.header, text)
+
+
+def column_among(table: str, columns: Sequence[str], text: str) -> str:
+    """Like ``column_in``, for a table of which only the name and some columns are known."""
     names: Sequence[str] = [text]
-    if text.lower().startswith(f"{table.name.lower()}."):
-        names = [text[len(table.name) + 1 :], text]
+    if text.lower().startswith(f"{table.lower()}."):
+        names = [text[len(table) + 1 :], text]
     for name in names:
-        found = [header for header in table.header if header.lower() == name.lower()]
-        found = found or [h for h in table.header if h.partition(":")[0].lower() == name.lower()]
+        found = [header for header in columns if header.lower() == name.lower()]
+        found = found or [h for h in columns if h.partition(":")[0].lower() == name.lower()]
         if found and name:
             return name if name in found else found[0]
     return ""

@@ -96,7 +96,7 @@ class TableProfile:
             self.columns[name] = replace(
                 column, name=stored, type=kind, trimmed=trimmed, trims_members=members
             )
-        table.text_columns = {n for n, column in self.columns.items() if column.type == "string"}
+        table.read_as = {name: column.type for name, column in self.columns.items()}
         if not self.is_neo4j:
             self._refuse_missing_header()
             self._read()
@@ -221,7 +221,7 @@ class TableProfile:
 
     def note_misfits(self) -> None:
         """Add a note for each column whose cells do not all fit the type taken from the graph."""
-        adopted = {name: column for name, column in self.columns.items() if column.keeps_misfits}
+        adopted = {n: c for n, c in self.columns.items() if c.keeps_misfits and not c.is_list}
         counts: Counter[str] = Counter()
         examples: dict[str, list[str]] = {name: [] for name in adopted}
         for block in self.table.blocks() if adopted else ():

@@ -1,6 +1,7 @@
 """Proposes how an import's tables map to nodes and relationships.
 
-Headers and flags decide first. The rest is inferred from column names and values.
+Headers and flags decide first, and then a database's declarations (``declarations.py``). The rest
+is inferred from column names and values.
 
 The steps are: find the keys of all tables, find the columns that refer to those keys, and decide
 which tables hold relationships. The user's choices are never overruled. If the evidence is
@@ -20,6 +21,7 @@ import numpy as np
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.mapping import names
+from rayft.actors.tools.transfer.mapping.declarations import Declarations
 from rayft.actors.tools.transfer.mapping.drafts import MappingDraft
 from rayft.actors.tools.transfer.mapping.extraction import extract_nodes
 from rayft.actors.tools.transfer.mapping.graph_types import GraphTypes
@@ -31,6 +33,7 @@ from rayft.actors.tools.transfer.mapping.options import (
     MappingOptions,
     NamedTable,
     Question,
+    column_among,
     column_in,
 )
 from rayft.actors.tools.transfer.mapping.profiles import TableProfile
@@ -50,6 +53,10 @@ __all__ = ["Proposal", "propose"]
 _IMPLIED_LABEL: Final = "Node"
 _IMPLIED_KEY: Final = "id"
 _EDGE_TABLES: Final = ("edge", "link", "relationship", "relation", "rel")
+_NOT_STORED: Final = (
+    "foreign keys become relationships, and are not stored as properties. To store one as well, "
+    "for example for the condition of a privilege, name it with --keep-column"
+)
 _WAYS: Final = {
     "decimal": {
         ",": "the comma is the decimal separator",
@@ -95,12 +102,14 @@ def propose(
 def _check_flags(tables: Sequence[Table], options: MappingOptions) -> None:
     flags = {"id": options.id, "from": options.start, "to": options.end}
     flags |= {"column": options.column, "reference": options.reference, "extract": options.extract}
+    flags["keep-column"] = tuple(text for text in options.keep_column if text != "*")
     for flag, text in ((flag, text) for flag, texts in flags.items() for text in texts):
         name = text.partition("=")[0].partition(",")[0]
         # Together with --from, --id may name a key property of nodes in the graph, and not a
         # column.
         is_free = not name or name.endswith(".none") or (flag == "id" and options.start)
-        if tables and not is_free and not any(column_in(table, name) for table in tables):
+        is_unread = any(column_among(table.name, table.unread, name) for table in tables)
+        if tables and not (is_free or is_unread or any(column_in(t, name) for t in tables)):
             there = "; ".join(f"{t.origin} has {', '.join(t.header)}" for t in tables[:10])
             raise FileProblem(f"--{flag}: there is no column {name!r}. {there}")
     known = [table.name for table in tables]
@@ -163,6 +172,8 @@ class _Proposer:
             MappingDraft(named, TableProfile(named, options), subject)
             for named, subject in zip(tables, subjects, strict=True)
         ]
+        self._declared = Declarations(self._drafts, self._types)
+        self._declared.set_names()
 
     def run(self) -> Proposal:
         proposal, drafts = self._proposal, self._drafts
@@ -191,6 +202,8 @@ class _Proposer:
                 self._complete_key(draft)
             self._extract(draft)
             self._adopt_referred_types(draft)
+            self._keep_columns(draft)
+            self._declared.set_types(draft, self._flagged(draft, self._options.column))
             draft.profile.note_misfits()
             draft.profile.notes += [
                 f"{name!r} only numbers the rows, and is left out; --id makes it the key"
@@ -204,7 +217,17 @@ class _Proposer:
         proposal.questions += later
         if not proposal.questions:
             proposal.tables = [(draft.profile.table, draft.mapping()) for draft in drafts]
+        for table, mapping in proposal.tables:
+            columns = [name for one in mapping.references for name in one.columns]
+            if table.source_table and not all(mapping.column(name).name for name in columns):
+                proposal.notes.append(_NOT_STORED)
+                break
         return proposal
+
+    def _keep_columns(self, draft: MappingDraft) -> None:
+        chosen = self._options.keep_column
+        draft.kept.update(draft.profile.columns if "*" in chosen else self._flagged(draft, chosen))
+        self._declared.keep_columns(draft)
 
     def _extract(self, draft: MappingDraft) -> None:
         chosen = self._flagged(draft, self._options.extract)
@@ -278,15 +301,17 @@ class _Proposer:
                     profile.adopt_type(name, self._types.type_of(one.label, key, of_nodes=True))
 
     def _stands_for_label(self, draft: MappingDraft) -> bool:
-        """Whether this is a refresh, and the table matches a label but no relationship type."""
+        """Whether the graph has a table's rows as nodes, and not as relationships."""
+        if draft.profile.table.source_table:
+            return bool(draft.label and not draft.type)
         if not self._refreshes or self._types is None:
             return False
         kind = names.type_of_table(draft.profile.table.name, draft.subject)
         return draft.labels[0] in self._types.labels and kind not in self._types.relationship_types
 
     def _constrained_key(self, draft: MappingDraft) -> tuple[str, ...]:
-        """For a refresh, the columns that have a uniqueness constraint on the table's label."""
-        if not self._refreshes or self._types is None:
+        """For a table that the graph has, the columns with a uniqueness constraint on its label."""
+        if not (self._refreshes or draft.label) or self._types is None:
             return ()
         profile = draft.profile
         columns = {column.name: name for name, column in profile.columns.items()}
@@ -333,6 +358,7 @@ class _Proposer:
                 draft.key, draft.key_is_given = tuple(filter(None, key)), True
         if not draft.key_is_given:
             draft.key = draft.key or table.primary_key or self._constrained_key(draft)
+            draft.key = draft.key or self._declared.key(draft)
             draft.key_is_given = bool(draft.key) or profile.is_neo4j
         if table.is_numbered and draft.key == table.primary_key:
             draft.space = table.origin
@@ -341,7 +367,11 @@ class _Proposer:
         ids = draft.own_ids(self._others(draft))
         unique = [name for name in ids if profile.distinct_share(name) == 1]
         clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
-        if unique and (not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5):
+        if self._declared.is_complete(draft):
+            draft.key = tuple(name for name in clear if name in unique)
+        elif unique and (
+            not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5
+        ):
             draft.key = (unique[0],)
         elif table.foreign_keys:  # the source database declares keys, but no primary key here
             return
@@ -378,7 +408,8 @@ class _Proposer:
         candidates: list[tuple[str, ...]]
         columns = (*draft.id_columns, *profile.row_numbers)
         candidates = [(n,) for n in columns if (profile.columns[n].name,) in wanted]
-        if not draft.named.kind and (numbering := draft.numbering()):
+        may_guess = not (draft.named.kind or self._declared.is_complete(draft))
+        if may_guess and (numbering := draft.numbering()):
             candidates.append(numbering)
         draft.key = next((key for key in candidates if profile.distinct_share(*key) == 1), ())
 
@@ -450,8 +481,8 @@ class _Proposer:
         if draft.named.kind or draft.profile.is_neo4j or draft.is_open:
             return
         flagged |= self._flagged(draft, self._options.extract)
-        declared = self._declared_references(draft, flagged)
-        has_declarations = any(other.profile.table.foreign_keys for other in self._drafts)
+        declared = self._declared.add_references(draft, flagged)
+        has_declarations = self._declared.have_foreign_keys
         natural = draft.natural_key(self._others(draft))
         for column in draft.id_columns:
             is_key = draft.key == (column,) or column == natural
@@ -472,7 +503,7 @@ class _Proposer:
                 # that target by id.
                 if target.is_key or not self._has_id_of(draft, target):
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
-            elif verdict.candidates:
+            elif verdict.candidates and not self._declared.is_complete(draft):
                 candidates = [t for t in verdict.candidates if not evidence.contradicts(t)]
                 is_foreign = not all(map(evidence.is_own, verdict.candidates))
                 if candidates or (is_foreign and names.is_pointer(column)):
@@ -516,40 +547,6 @@ class _Proposer:
             one.label == target.label for one in draft.references.values()
         )
 
-    def _declared_references(self, draft: MappingDraft, flagged: dict[str, str]) -> set[str]:
-        """Turn a database's declared foreign keys into references, and return their columns."""
-        table = draft.profile.table
-        for foreign in table.foreign_keys or ():
-            first = foreign.columns[0]
-            if first not in flagged and (target := self._declared_target(table, foreign)):
-                label, subject, key = target
-                kind = names.reference_type(first if len(key) == 1 else "", subject)
-                places = (first, *reversed(foreign.columns))  # foreign keys may share columns
-                place = next(
-                    (one for one in places if one not in draft.references), f"{first} {label}"
-                )
-                draft.references[place] = Reference(foreign.columns, label, key, type=kind)
-        return {name for foreign in table.foreign_keys or () for name in foreign.columns}
-
-    def _declared_target(
-        self, table: Table, foreign: ForeignKey
-    ) -> tuple[str, names.Words, tuple[str, ...]] | None:
-        """The label, subject and key properties of the nodes that a foreign key refers to."""
-        for other in self._drafts:
-            there = other.profile.table
-            if there.sources == table.sources and there.name.lower() == foreign.table.lower():
-                key = tuple(column_in(there, name) for name in foreign.key) or there.primary_key
-                if not all(key) or len(key) != len(foreign.columns):
-                    return None
-                stored = tuple(other.profile.columns[name].name for name in key)
-                return other.labels[0], other.subject, stored
-        # The referenced table is not in this import, but an earlier import may have loaded it.
-        (subject,) = names.subjects([foreign.table])
-        label = names.label_of(subject)
-        if table.is_declared and {*foreign.key} <= {*self._graph.properties.get(label, ())}:
-            return label, subject, foreign.key
-        return None
-
     def _ask_for_target(
         self, draft: MappingDraft, column: str, candidates: Sequence[Target], flag: str
     ) -> None:
@@ -571,9 +568,11 @@ class _Proposer:
         pair = names.edge_columns(draft.id_columns)
         if pair is None or draft.profile.table.foreign_keys:
             return
+        has_edges_name = draft.subject[-1] in _EDGE_TABLES
+        if self._declared.is_complete(draft) and not (has_edges_name or draft.type):
+            return
         is_plain = all(len(set(names.stem(name)) - {"node"}) == 1 for name in pair)
         is_span = names.stem(pair[0]) == ("start",) and not names.is_id_like(pair[0])
-        has_edges_name = draft.subject[-1] in _EDGE_TABLES
         if has_edges_name or (is_plain and not is_span and not draft.key):
             draft.kind, draft.key = RELATIONSHIPS, ()
         elif is_plain and not is_span:
@@ -693,7 +692,7 @@ class _Proposer:
 
     def _settle_kind(self, draft: MappingDraft) -> None:
         """Decide whether an undescribed table holds nodes, or relationships between two tables."""
-        profile, references = draft.profile, list(draft.references.values())
+        references = list(draft.references.values())
         label = draft.labels[0]
         others = (r for d in self._drafts for r in (*d.ends, *d.references.values()))
         is_referred_to = any(reference.label == label for reference in others)
@@ -701,7 +700,11 @@ class _Proposer:
         draft.kind = NODES
         if self._stands_for_label(draft):
             return
-        if len(references) == 2 and not is_referred_to and all(map(profile.is_filled, ends)):
+        if (
+            len(references) == 2
+            and not is_referred_to
+            and self._declared.has_both_ends(draft, ends)
+        ):
             own_key = [name for name in draft.key if name not in ends]
             is_bare = set(draft.plain_columns) == {*ends, *own_key} and len(own_key) <= 1
             joins = all(set(names.words(r.label)) <= set(draft.subject) for r in references)
@@ -727,5 +730,5 @@ class _Proposer:
             if overlap or is_bare or all(map(names.is_id_like, pair)):
                 ends = pair
         siblings = sum(other.profile.table.paths == table.paths for other in self._drafts)
-        if ends or (table.is_typed_in and siblings > 1):
+        if (ends and not self._declared.is_complete(draft)) or (table.is_typed_in and siblings > 1):
             self._ask(draft, "what are its rows?", _kinds(table, ends))

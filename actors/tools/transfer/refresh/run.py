@@ -13,7 +13,7 @@ from typing import Final
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
-from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type
+from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
@@ -73,7 +73,10 @@ def refresh_plan(
                 f"line break. If the file is complete, end it with a line break. {_NOT_DONE}"
             )
     goes_on(database, [])
-    return refresh_tables(database, plan.tables, options, progress)
+    tables = plan.tables
+    if plan.is_guessed:
+        tables = without_undeclared(database, tables, plan.options.table)
+    return refresh_tables(database, tables, options, progress)
 
 
 def refresh_tables(

@@ -17,20 +17,37 @@ from decimal import Decimal
 from functools import cache
 from typing import Any, Final
 
+import numpy as np
+
 from rayft.actors.tools.data_frames.arrow_values import array_cells, array_values
 from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.transfer.sources.geometry import WGS84, read_geometry
 from rayft.actors.tools.transfer.tables.native_values import native_value
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, JSON, parse_scalar
-from rayft.graph.storage.base.keys import INT64_MAX, INT64_MIN
+from rayft.graph.storage.base.keys import INT64_MAX, INT64_MIN, is_nested
 
-__all__ = ["BYTES", "DECIMAL", "FLAG", "OTHER", "TIME_SPAN", "CellReader", "SourceType"]
+__all__ = [
+    "BYTES",
+    "DECIMAL",
+    "EMBEDDING",
+    "FLAG",
+    "GEOMETRY",
+    "OTHER",
+    "TIME_SPAN",
+    "CellReader",
+    "SourceType",
+]
 
 # Column types that occur in external sources, in addition to those of ``typed_text.py``.
 DECIMAL: Final = "decimal"
 BYTES: Final = "bytes"  # binary data as hexadecimal text with the prefix \x
 FLAG: Final = "flag"  # an integer whose 0 and 1 are Booleans
 TIME_SPAN: Final = "time span"  # a time of day, or a duration if negative or 24 hours or more
+GEOMETRY: Final = "geometry"  # a value of PostGIS, as hexadecimal EWKB
+# A list of floats. As text, it is a JSON array, or little-endian 32-bit floats in hexadecimal.
+EMBEDDING: Final = "embedding"
 OTHER: Final = "other"  # the graph has no such type
+_FLOAT_DECIMAL: Final = "decimal as double"
 
 _INFINITE: Final = {"infinity": "9999-12-31 23:59:59.999999", "-infinity": "0001-01-01 00:00:00"}
 _DATED: Final = ("date", "localdatetime", "datetime")
@@ -38,6 +55,7 @@ _ORDINARY_DAY: Final = re.compile(r"\d{4}-(?!00)\d\d-(?!00)\d\d(?!.*BC)")
 # If all cells of a batch match, Arrow's cast gives the same values as ``_decimal``.
 _INTEGER: Final = r"^-?\d{1,18}$"
 _SHORT_FRACTION: Final = r"^-?[\d.]{1,16}$"  # a double holds any 15 digits
+_FRACTION_OR_SHORT: Final = r"\.|^-?\d{1,15}$"
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,6 +64,11 @@ class SourceType:
 
     name: str = ""
     is_array: bool = False  # each cell is a JSON array of such values
+    # What the catalog says beyond the name: that decimals have no fraction, or may lack one, and
+    # that geometries are points.
+    is_whole: bool = False
+    has_any_scale: bool = False
+    is_point: bool = False
 
 
 class CellReader:
@@ -55,6 +78,9 @@ class CellReader:
         self._kind = kind
         self._nested = nested
         self._note = note
+        # The types of the values that were converted from text so far. ``dict`` stands for all
+        # nested values.
+        self.value_types: set[type] = set()
 
     def packed(self, array: Any) -> Any:
         """Parse a batch of text into an Arrow type, if that type holds all its cells exactly."""
@@ -75,24 +101,38 @@ class CellReader:
                 return array.cast(types[name])
         return array
 
-    def cells(self, array: Any, *, keeps_text: bool) -> Sequence[Any]:
-        """Convert an Arrow array to property values. With ``keeps_text``, text is not parsed."""
-        arrow, kind = needed("pyarrow"), self._kind
+    def cells(self, array: Any, wanted: str = "") -> Sequence[Any]:
+        """Convert an Arrow array to property values. ``wanted`` is the mapping's type for them.
+
+        For the type ``string``, text is not parsed.
+        """
+        arrow, name, is_array = needed("pyarrow"), self._kind.name, self._kind.is_array
         if arrow.types.is_decimal(array.type):
-            array, kind = array.cast(arrow.string()), SourceType(DECIMAL)
+            array, name = array.cast(arrow.string()), DECIMAL
+        if name == DECIMAL and wanted in ("double", "double[]"):
+            array, name = array.cast(arrow.string()), _FLOAT_DECIMAL
+        elif name == FLAG and wanted == "long":
+            name = DECIMAL
         is_text = arrow.types.is_string(array.type)
         if not is_text and "decimal" in str(array.type):
-            return array_values(array, lambda leaf: list(self.cells(leaf, keeps_text=False)))
-        if not is_text or keeps_text or kind in (SourceType(), SourceType("string")):
+            return array_values(array, lambda leaf: list(self.cells(leaf)))
+        if not is_text or wanted == "string" or (name in ("", "string") and not is_array):
             return array_cells(array)
-        if kind == SourceType(DECIMAL):
-            if _all_match(array, _INTEGER):
-                return array_cells(array.cast(arrow.int64()))
-            if _all_match(array, _SHORT_FRACTION) and _all_match(array, r"\."):
+        if name == DECIMAL and _all_match(array, _INTEGER):
+            return array_cells(array.cast(arrow.int64()))
+        if name in (DECIMAL, _FLOAT_DECIMAL) and _all_match(array, _SHORT_FRACTION):
+            are_floats = name == _FLOAT_DECIMAL and _all_match(array, _FRACTION_OR_SHORT)
+            if are_floats or _all_match(array, r"\."):
+                self.value_types.add(float)
                 return array_cells(array.cast(arrow.float64()))
-        # Cached, because the values in a column often repeat.
-        convert = cache(self._array if kind.is_array else self._value)
-        return [None if cell is None else convert(cell, kind.name) for cell in array_cells(array)]
+
+        @cache  # the values in a column often repeat
+        def convert(cell: str) -> Any:
+            value = self._array(cell, name) if is_array else self._value(cell, name)
+            self.value_types.add(dict if type(value) is list and is_nested(value) else type(value))
+            return value
+
+        return [None if cell is None else convert(cell) for cell in array_cells(array)]
 
     def _array(self, text: str, name: str) -> Any:
         def members(value: Any) -> Any:
@@ -112,8 +152,14 @@ class CellReader:
     def _value(self, cell: str, name: str) -> Any:
         if name in ("long", DECIMAL):
             return self._decimal(cell)
+        if name == _FLOAT_DECIMAL:
+            return self._float(cell)
         if name == "double":
             return float(cell)
+        if name == EMBEDDING and cell.startswith("["):
+            return np.array(json.loads(cell), np.float32).tolist()
+        if name == EMBEDDING:
+            return np.frombuffer(bytes.fromhex(cell), "<f4").tolist()
         if name == BYTES:
             return bytes.fromhex(cell[2:])
         if name == FLAG:
@@ -135,12 +181,26 @@ class CellReader:
             return native_value(value, nested=True)
         if name in _DATED:
             return self._moment(text, name)
+        if name == GEOMETRY:
+            return self._geometry(text)
         if name == TIME_SPAN:
             hours, minutes, seconds = text.lstrip("-").split(":")
             sign, name = "-" * text.startswith("-"), "localtime"
             if sign or int(hours) >= 24:
                 text, name = f"PT{sign}{hours}H{sign}{minutes}M{sign}{seconds}S", "duration"
         return parse_scalar(text, name, DEFAULT_READING)
+
+    def _geometry(self, text: str) -> Any:
+        shape = read_geometry(text)
+        if shape.point is None and self._kind.is_point:
+            self._note("has empty points, which are missing values", "")
+            return None
+        if shape.point is None:
+            self._note("has shapes other than points, which are well-known text", shape.text)
+            return shape.text
+        if shape.srid not in (0, WGS84):
+            self._note(f"has points of the SRID {shape.srid}, which become Cartesian points", "")
+        return shape.point
 
     def _moment(self, text: str, name: str) -> Any:
         if text.startswith("0000-00-00"):
@@ -163,6 +223,11 @@ class CellReader:
         if is_integer or (exact.is_finite() and math.isinf(number)):
             self._note("has numbers beyond 64 bits; they stay text", text)
             return text
+        return self._float(text)
+
+    def _float(self, text: str) -> float:
+        exact = Decimal(text)
+        number = float(exact)
         if exact.is_finite() and Decimal(repr(number)) != exact:
             self._note("has decimals that a Float rounds; the type string keeps all digits", text)
         return number

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
-from rayft.actors.tools.transfer.cluster import ImportStopped
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget
 from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.mapping.earlier_imports import recognize_tables
 from rayft.actors.tools.transfer.sources.address import SourceAddress, SourceLogin, reading
 from rayft.actors.tools.transfer.sources.downloads import Downloads
 from rayft.actors.tools.transfer.sources.lakes import LakeReader, current_metadata
@@ -33,8 +34,10 @@ class ExternalSources:
     metadata of a lake table can name any file or URL. Methods raise ``FileProblem``.
     """
 
-    def __init__(self, login: SourceLogin) -> None:
+    def __init__(self, login: SourceLogin, database: ImportTarget | None = None) -> None:
+        """``database`` is only read, for the names under which it has the source's tables."""
         self._login = login
+        self._database = database
         self._downloads: Downloads | None = None
         self._spool: Spool | None = None
 
@@ -93,11 +96,19 @@ class ExternalSources:
             table.sources = [str(address)]
             return [table], []
         address = address.with_login(self._login)
-        connect = MysqlConnection if address.scheme == "mysql" else PostgresConnection
+        recognize = partial(recognize_tables, self._database)
         with reading(str(address), address):
-            connection: SqlConnection = connect(address)
-            with closing(connection):
-                return sql_tables(connection, address, request, self._opened_spool(), nested)
+            connection, spool = self.connect(address), self._opened_spool()
+        try:
+            return sql_tables(connection, address, request, spool, nested, recognize)
+        finally:
+            with reading(str(address), address):
+                connection.close()
+
+    def connect(self, address: SourceAddress) -> SqlConnection:
+        return (
+            MysqlConnection(address) if address.scheme == "mysql" else PostgresConnection(address)
+        )
 
     def lake_table(self, path: Path, nested: bool) -> Table | None:
         """Read a Delta Lake or Iceberg table from its folder, or from an Iceberg metadata file.

@@ -18,14 +18,15 @@ from rayft.actors.tools.transfer.sources.address import (
     SourceAddress,
     library,
 )
+from rayft.actors.tools.transfer.sources.catalog import Relation, SelectedColumn
 from rayft.actors.tools.transfer.sources.cells import (
     DECIMAL,
+    EMBEDDING,
     FLAG,
     OTHER,
     TIME_SPAN,
     SourceType,
 )
-from rayft.actors.tools.transfer.sources.sql_tables import Relation, SelectedColumn
 from rayft.actors.tools.transfer.tables.table import ForeignKey
 from rayft.actors.tools.transfer.typed_text import JSON
 
@@ -51,6 +52,7 @@ _TYPES: Final = {
     "JSON": ("{}", JSON),
     "GEOMETRY": ("ST_AsText({})", OTHER),
 }
+_VECTOR_CODE: Final = 242  # the type VECTOR of MySQL 9, for which PyMySQL has no name
 _SNAPSHOT: Final = (
     "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
     "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
@@ -63,10 +65,14 @@ SELECT t.table_schema, t.table_name, t.table_type, e.transactions
 FROM information_schema.tables t LEFT JOIN information_schema.engines e ON e.engine = t.engine
 WHERE t.table_schema = DATABASE() AND t.table_type <> 'SEQUENCE' ORDER BY 2
 """
+_COLUMNS: Final = """
+SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = DATABASE()
+ORDER BY table_name, ordinal_position
+"""
 _KEYS: Final = """
 SELECT table_name, constraint_name, referenced_table_name, column_name, referenced_column_name
 FROM information_schema.key_column_usage WHERE table_schema = DATABASE()
-  AND (constraint_name = 'PRIMARY' OR referenced_table_schema = DATABASE())
+  AND (referenced_table_schema IS NULL OR referenced_table_schema = DATABASE())
 ORDER BY table_name, constraint_name, ordinal_position
 """
 
@@ -124,37 +130,54 @@ class MysqlConnection:
         found = {}
         for schema, name, kind, has_transactions in self._rows(_RELATIONS):
             why = "views" if "VIEW" in kind else ""
-            found[name] = Relation(name, _quoted(name), f"{schema}.{name}", why)
+            found[name] = Relation(name, _quoted(name), schema, name, 0, why, is_table=not why)
             if has_transactions == "NO":
-                found[name].note = "its storage engine has no snapshots, so its rows may be newer"
-        for (name, _, other), rows in groupby(self._rows(_KEYS), lambda row: row[:3]):
+                found[name].notes += [
+                    "its storage engine has no snapshots, so its rows may be newer"
+                ]
+        for name, rows in groupby(self._rows(_COLUMNS), lambda row: row[0]):
+            if name in found:
+                found[name].column_names = [column for _, column in rows]
+        for (name, constraint, other), rows in groupby(self._rows(_KEYS), lambda row: row[:3]):
             columns, key = zip(*(row[3:] for row in rows), strict=True)
             if name in found and other:
                 found[name].foreign_keys.append(ForeignKey(columns, other, key))
-            elif name in found:
+            elif name in found and constraint == "PRIMARY":
                 found[name].primary_key = columns
+            elif name in found:
+                found[name].unique_keys.append(columns)
         return list(found.values())
 
     def begin_snapshot(self, relations: Sequence[Relation]) -> None:
         for statement in _SNAPSHOT:
             self._cursor.execute(statement)
 
+    def rows_of(self, relation: Relation) -> str:
+        return f"{relation.sql} AS q"
+
     def columns(self, relation: Relation) -> list[SelectedColumn]:
-        selected = "*"
+        selected, declared = "*", {}
         # List the columns, because SELECT * omits invisible ones, which may be keys.
         if relation.qualified_name:
-            names = [row[0] for row in self._rows(f"SHOW COLUMNS FROM {relation.sql}")]
-            selected = ", ".join(map(_quoted, names))
+            declared = {row[0]: row[1:3] for row in self._rows(f"SHOW COLUMNS FROM {relation.sql}")}
+            selected = ", ".join(map(_quoted, declared))
             # MariaDB adds a hidden row-end column to the key of a system-versioned table. Drop it.
-            relation.primary_key = tuple(name for name in relation.primary_key if name in names)
+            relation.primary_key = tuple(name for name in relation.primary_key if name in declared)
         self._rows(f"SELECT {selected} FROM {relation.sql} AS q LIMIT 0")  # noqa: S608
         columns = []
-        for name, code, _, length, *_ in self._cursor.description:
+        for name, code, _, length, _, scale, _ in self._cursor.description:
             type_name = self._type_names.get(code, "")
             sql, kind = _TYPES.get(type_name, ("{}", ""))
             if length == 1 and type_name in ("TINY", "BIT"):  # BOOLEAN is TINYINT(1)
                 sql, kind = "{} + 0", FLAG
-            columns.append(SelectedColumn(name, sql.format(f"q.{_quoted(name)}"), SourceType(kind)))
+            type_text, allows_null = declared.get(name, ("", "YES"))
+            # MariaDB sends a vector as bytes, and only its catalog tells it from a VARBINARY.
+            if code == _VECTOR_CODE or type_text.startswith("vector("):
+                sql, kind = "HEX({})", EMBEDDING
+            source_type = SourceType(kind, is_whole=kind == DECIMAL and not scale)
+            is_required = relation.is_table and allows_null == "NO"
+            cell = sql.format(f"q.{_quoted(name)}")
+            columns.append(SelectedColumn(name, cell, source_type, is_required))
         return columns
 
 

@@ -9,9 +9,11 @@ from __future__ import annotations
 import hashlib
 import os
 import tempfile
+from collections import deque
 from collections.abc import Iterable, Iterator, Mapping
+from copy import copy
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, Self
 
 import numpy as np
 
@@ -89,15 +91,32 @@ class SpooledTable(Table):
             for column, kind in types.items()
             if kind.is_array or kind.name in _COLUMN_TYPES
         }
-        self._spool = spool
         self._readers = [
             CellReader(kind, nested, partial(_add_note, self.notes, set(), column))
             for column, kind in types.items()
         ]
+        self._fill(pieces, spool)
+
+    def _fill(self, pieces: Iterable[Any], spool: Spool) -> None:
+        self._spool = spool
         self._places: list[range] = []
+        self._is_converted = False
+        self.row_count = 0
         for block in self._in_blocks(pieces):
             self._places.append(spool.append(self._packed(block)))
             self.row_count += len(block)
+
+    def with_rows(self, pieces: Iterable[Any], spool: Spool) -> Self:
+        """Return a table with the same columns and notes, whose rows are those of ``pieces``."""
+        table = copy(self)
+        table._fill(pieces, spool)
+        return table
+
+    def value_types(self, column: str) -> set[type]:
+        """The types of the values that the column's text has been converted to, in all rows."""
+        if not self._is_converted:
+            deque(self.blocks(), maxlen=0)
+        return self._readers[self.header.index(column)].value_types
 
     def _packed(self, table: Any) -> Any:
         pairs = zip(self._readers, table.columns, strict=True)
@@ -124,7 +143,7 @@ class SpooledTable(Table):
     def _first_numbers(self, piece: Any) -> list[Any]:
         """Return the first row's cells, skipping conversions that could add a note for users."""
         pairs = zip(self._readers, self._packed(piece.slice(0, 1)).columns, strict=True)
-        return [reader.cells(column, keeps_text=True) for reader, column in pairs]
+        return [reader.cells(column, "string") for reader, column in pairs]
 
     def blocks(self) -> Iterator[TableBlock]:
         done = 0
@@ -132,11 +151,12 @@ class SpooledTable(Table):
             table, columns = self._spool.read(place), []
             for name, reader in zip(self.header, self._readers, strict=True):
                 try:
-                    columns.append(reader.cells(table[name], keeps_text=name in self.text_columns))
+                    columns.append(reader.cells(table[name], self.read_as.get(name, "")))
                 except (GraphError, ValueError, OverflowError) as error:
                     raise FileProblem(f"{self.origin}: column {name!r}: {error}") from None
             yield TableBlock(np.arange(done + 1, done + len(table) + 1), columns)
             done += len(table)
+        self._is_converted = True
 
 
 def _add_note(notes: list[str], known: set[str], column: str, change: str, example: str) -> None:

@@ -1,54 +1,37 @@
 """Chooses the tables of a SQL database, and copies them and any queries from one snapshot.
 
-``postgresql.py`` and ``mysql.py`` implement ``SqlConnection``. The tables carry their declared
-keys, so ``mapping/proposal.py`` treats them as it does those of SQLite.
+``postgresql.py`` and ``mysql.py`` implement ``SqlConnection``. Each table carries its entry in the
+catalog, from which ``mapping/declarations.py`` derives its mapping.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, Protocol
 
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.sources.address import SourceAddress, reading
-from rayft.actors.tools.transfer.sources.cells import SourceType
+from rayft.actors.tools.transfer.sources.catalog import Relation, SelectedColumn, link_tables
+from rayft.actors.tools.transfer.sources.cells import DECIMAL, GEOMETRY
 from rayft.actors.tools.transfer.sources.spool import Spool, SpooledTable
-from rayft.actors.tools.transfer.tables.table import ForeignKey, Table
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
+from rayft.actors.tools.transfer.tables.table import Table
 
 __all__ = [
     "OTHER_SCHEMAS",
     "Relation",
     "SelectedColumn",
     "SqlConnection",
+    "SqlTable",
     "TableRequest",
+    "listed",
     "means_table",
     "sql_tables",
 ]
 
 OTHER_SCHEMAS: Final = "tables outside the search path"
 _NAMES_SHOWN: Final = 10
-
-
-@dataclass(slots=True)
-class Relation:
-    """A table or view in a database's catalog, or a query."""
-
-    name: str
-    sql: str  # the SQL after FROM
-    qualified_name: str = ""
-    # If this relation is imported only when the user names it: its category, such as "views".
-    why_left_out: str = ""
-    is_lockable: bool = False
-    note: str = ""
-    primary_key: tuple[str, ...] = ()
-    foreign_keys: list[ForeignKey] = field(default_factory=list)
-
-
-class SelectedColumn(NamedTuple):
-    name: str
-    sql: str  # the expression that reads it from a relation with the alias q
-    type: SourceType
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +42,54 @@ class TableRequest:
     # SQL queries, keyed by the table name of their result.
     queries: Mapping[str, str] = field(default_factory=dict)
     skipped: Sequence[str] = ()  # tables whose rows are not needed
+    # Whether a column of a relation is needed. No statement selects the others.
+    needs: Callable[[Relation, str], bool] = lambda relation, column: True
+
+
+class SqlTable(SpooledTable):
+    """The copy of a relation's ``selected`` columns. ``catalog`` has all relations by name."""
+
+    def __init__(
+        self,
+        relation: Relation,
+        catalog: Mapping[str, Relation],
+        selected: Sequence[SelectedColumn],
+        origin: str,
+        pieces: Iterable[Any],
+        spool: Spool,
+        nested: bool,
+    ) -> None:
+        types = {column.name: column.type for column in selected}
+        super().__init__(relation.name, origin, types, pieces, spool, nested)
+        self.relation, self.catalog, self.selected = relation, catalog, selected
+        self.source_table = relation.qualified_name
+        self.part = relation.qualified_name or relation.name
+        self.notes += relation.notes
+        self.nullable_columns = frozenset(one.name for one in selected if not one.is_required)
+        self.primary_key = relation.primary_key if types.keys() >= {*relation.primary_key} else ()
+        keys = [key for key in relation.foreign_keys if types.keys() >= {*key.columns}]
+        self.foreign_keys = tuple(sorted(keys, key=lambda key: len(key.columns)))
+        for name, kind in types.items():
+            if kind.name == GEOMETRY:
+                self.column_types[name] = "point" if kind.is_point else NATIVE
+            elif kind.name == DECIMAL and not (kind.is_array or self.may_be_whole(name)):
+                self.column_types[name] = "double"
+
+    def may_be_whole(self, name: str) -> bool:
+        """Whether a decimal column is meant for integers. A key without a declared scale may be."""
+        kind, relation = self.selected[self.header.index(name)].type, self.relation
+        referring = (column for key in relation.foreign_keys for column in key.columns)
+        keys = {*relation.primary_key, *relation.referred_columns, *referring}
+        return kind.is_whole or (kind.has_any_scale and name in keys)
+
+    def neighbours(self) -> list[str]:
+        """The names of the ordinary tables in this table's schema."""
+        own = self.relation
+        return [
+            one.name
+            for one in self.catalog.values()
+            if one.schema == own.schema and one.why_left_out in ("", OTHER_SCHEMAS)
+        ]
 
 
 class SqlConnection(Protocol):
@@ -69,6 +100,9 @@ class SqlConnection(Protocol):
     def begin_snapshot(self, relations: Sequence[Relation]) -> None: ...
 
     def columns(self, relation: Relation) -> list[SelectedColumn]: ...
+
+    def rows_of(self, relation: Relation) -> str:
+        """The SQL after FROM that gives the rows of a relation and its members the alias q."""
 
     def stream(self, query: str) -> Iterator[Any]:
         """Yield a query's rows as small Arrow tables."""
@@ -82,31 +116,44 @@ def sql_tables(
     request: TableRequest,
     spool: Spool,
     nested: bool,
+    recognize: Callable[[Sequence[Relation], Sequence[Relation]], None],
 ) -> tuple[list[Table], list[str]]:
-    """Return copies of the requested tables, and notes on the others. Raises ``FileProblem``."""
+    """Return copies of the requested tables, and notes on the others. Raises ``FileProblem``.
+
+    ``recognize`` takes all relations and the chosen ones, and sets their names in the graph.
+    """
     shown = str(address).partition("?")[0]
     with reading(shown, address):
-        chosen, notes = _chosen(connection.relations(), request, shown)
+        relations = connection.relations()
+    link_tables(relations)
+    chosen, notes = _chosen(relations, request, shown)
+    skipped = {one for one in chosen if one.name.lower() in map(str.lower, request.skipped)}
+    recognize(relations, [one for one in chosen if one.schema and one not in skipped])
+    # As in SQL, a table has the rows of those that inherit from it, unless the graph gets or has
+    # these rows under their own names.
+    separate = {*chosen, *(one for one in relations if one.label or one.relationship_type)}
+    for relation in chosen:
+        relation.include(relation.descendants(separate - skipped))
+    with reading(shown, address):
         connection.begin_snapshot(chosen)
     described = []
     # Describe all relations before copying any, so that an invalid query fails early.
     for relation in chosen:
         with reading(origin := f"{shown}[{relation.name}]", address):
             described.append((relation, origin, connection.columns(relation)))
+    catalog = {one.name: one for one in relations}
     tables: list[Table] = []
     for relation, origin, columns in described:
-        types = {column.name: column.type for column in columns}
-        selected = ", ".join(f"{column.sql} AS c{n}" for n, column in enumerate(columns))
-        query = f"SELECT {selected} FROM {relation.sql} AS q"  # noqa: S608
-        is_skipped = relation.name.lower() in map(str.lower, request.skipped)
+        selected = [column for column in columns if request.needs(relation, column.name)]
+        if not (selected or relation in skipped):
+            raise FileProblem(f"{origin}: all its columns are left out, so leave out the table")
+        cells = ", ".join(f"{column.sql} AS c{n}" for n, column in enumerate(selected))
+        query = f"SELECT {cells} FROM {connection.rows_of(relation)}"  # noqa: S608
         with reading(origin, address):
-            pieces = () if is_skipped else connection.stream(query)
-            table = SpooledTable(relation.name, origin, types, pieces, spool, nested)
-        table.part, table.sources = relation.qualified_name or relation.name, [str(address)]
-        table.query = request.queries.get(relation.name, "")
-        table.primary_key = relation.primary_key
-        table.foreign_keys = tuple(sorted(relation.foreign_keys, key=lambda one: len(one.columns)))
-        table.notes += filter(None, [relation.note])
+            pieces = () if relation in skipped else connection.stream(query)
+            table = SqlTable(relation, catalog, selected, origin, pieces, spool, nested)
+        table.sources, table.query = [str(address)], request.queries.get(relation.name, "")
+        table.unread = [column.name for column in columns if column not in selected]
         tables.append(table)
     return tables, notes
 
@@ -136,19 +183,20 @@ def _chosen(
         else:
             chosen.append(one)
     notes = [
-        f"{shown}: {why} are left out unless --table names them: {_listed(names)}"
+        f"{shown}: {why} are left out unless --table names them: {listed(names)}"
         for why, names in left_out.items()
     ]
     for name, query in request.queries.items():
         chosen.append(Relation(name, f"(\n{query.strip().rstrip(';')}\n)"))
     if not chosen and request.names:
-        there = _listed([one.name for one in relations]) or "none"
+        there = listed([one.name for one in relations]) or "none"
         raise FileProblem(f"{shown} has no table {request.names[0]!r}; it has {there}")
     if not chosen:
         raise FileProblem("\n".join([f"{shown} has no tables to import", *notes]))
     return chosen, notes
 
 
-def _listed(names: Sequence[str]) -> str:
+def listed(names: Sequence[str]) -> str:
+    """Join names for a message, and only count those after the first few."""
     more = len(names) - _NAMES_SHOWN
     return ", ".join(names[:_NAMES_SHOWN]) + (f" and {more:,} more" if more > 0 else "")

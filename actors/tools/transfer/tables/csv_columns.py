@@ -170,6 +170,8 @@ class ImportColumn:
 
     def _value_or_misfit(self, cell: Any, nested: bool) -> Any:
         """Give a cell the column's type if that loses nothing, and else the cell's own type."""
+        if self.is_list:
+            return native_value(cell, nested)
         value = self._text_value(cell) if isinstance(cell, str) else native_value(cell, nested)
         is_exact = type(value) in (int, float) and abs(value) <= _EXACT_FLOAT_MAX
         if is_exact and self.type == "double":

@@ -35,6 +35,7 @@ class ForeignKey:
     columns: tuple[str, ...]
     table: str
     key: tuple[str, ...]  # empty: the primary key of that table
+    is_enforced: bool = True  # whether the database guarantees that each value has its row there
 
 
 class Table:
@@ -51,6 +52,9 @@ class Table:
     # The format's own null markers, which replace the detected ones.
     null_marks: frozenset[str] = frozenset()
     part = ""  # the name of the sheet or table, in a file that can have several
+    source_table = ""  # for a table of a SQL server, its name with the schema
+    unread: Sequence[str] = ()  # the columns that were not read, and so are not in the header
+    nullable_columns: frozenset[str] = frozenset()  # the columns that a schema allows to be null
     query = ""  # the SQL that gives the rows, if they are not those of a table
     primary_key: tuple[str, ...] = ()
     is_numbered = False  # whether ``primary_key`` is only the row number, and is not stored
@@ -77,7 +81,7 @@ class Table:
         # The URLs of those ``paths`` that are downloaded copies.
         self.addresses: dict[str, str] = {}
         self.column_types: dict[str, str] = {}  # the types that a database has declared
-        self.text_columns: set[str] = set()  # the columns that the mapping reads as strings
+        self.read_as: dict[str, str] = {}  # the type that the mapping gives each column
         self.notes: list[str] = []
         self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 

@@ -1,0 +1,191 @@
+"""Derives a table's mapping from what its database declares, so that tomorrow's rows fit it, too.
+
+``proposal.py`` asks here before it guesses from names and values. Only what an earlier import has
+written takes precedence over the catalog: the graph keeps its labels, types and properties.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from dataclasses import replace
+from typing import Final
+
+from rayft.actors.tools.transfer.mapping import names
+from rayft.actors.tools.transfer.mapping.drafts import MappingDraft
+from rayft.actors.tools.transfer.mapping.earlier_imports import subject_of_label
+from rayft.actors.tools.transfer.mapping.graph_types import GraphTypes
+from rayft.actors.tools.transfer.mapping.model import Reference
+from rayft.actors.tools.transfer.mapping.options import NODES, column_in
+from rayft.actors.tools.transfer.sources.catalog import Relation
+from rayft.actors.tools.transfer.sources.cells import DECIMAL, FLAG, GEOMETRY, SourceType
+from rayft.actors.tools.transfer.sources.sql_tables import SqlTable
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
+from rayft.actors.tools.transfer.tables.table import ForeignKey
+
+__all__ = ["Declarations"]
+
+# The label, subject and key properties of the nodes that a foreign key refers to.
+_Target = tuple[str, names.Words, tuple[str, ...]]
+_HEXADECIMAL: Final = "v STARTS WITH '0'"
+# Releases up to 0.7.0 gave some columns other types. Each entry maps a source type and today's
+# column type to a condition that such a value ``v`` meets, and to the column type that keeps it.
+_FORMER_TYPES: Final = {
+    (DECIMAL, "double"): ("v IS :: INTEGER NOT NULL", NATIVE),
+    (DECIMAL, "double[]"): ("v IS :: LIST<INTEGER NOT NULL> NOT NULL AND v <> []", NATIVE),
+    (DECIMAL, "string"): ("v IS :: INTEGER NOT NULL", NATIVE),
+    (FLAG, "long"): ("v IS :: BOOLEAN NOT NULL", NATIVE),
+    (GEOMETRY, "point"): (_HEXADECIMAL, "string"),
+    (GEOMETRY, NATIVE): (_HEXADECIMAL, "string"),
+}
+
+
+class Declarations:
+    """Applies the declarations of their databases to the drafts of one import."""
+
+    def __init__(self, drafts: Sequence[MappingDraft], graph: GraphTypes | None) -> None:
+        self._drafts = drafts
+        self._graph = graph
+        self._tables = {d: t for d in drafts if isinstance(t := d.profile.table, SqlTable)}
+        catalogs = {id(table.catalog): table.catalog for table in self._tables.values()}
+        self._relations = [one for catalog in catalogs.values() for one in catalog.values()]
+        # Whether the databases declare foreign keys, so that a missing one is deliberate.
+        self.have_foreign_keys = any(one.foreign_keys for one in self._relations) or any(
+            draft.profile.table.foreign_keys for draft in drafts
+        )
+
+    def is_complete(self, draft: MappingDraft) -> bool:
+        """Whether the catalog says what a table is, so that no question about it is needed."""
+        table = self._tables.get(draft)
+        return table is not None and table.relation.is_table and self.have_foreign_keys
+
+    def set_names(self) -> None:
+        """Give tables the names that they have in the graph, and no label of another table."""
+        taken = {one.label for one in self._relations}
+        for draft, table in self._tables.items():
+            relation = table.relation
+            draft.label, draft.type = relation.label, relation.relationship_type
+            if relation.label:
+                draft.subject = subject_of_label(relation)
+                continue
+            longer = filter(None, map(names.words, (relation.name, relation.qualified_name)))
+            free = (one for one in (draft.subject, *longer) if names.label_of(one) not in taken)
+            draft.subject = next(free, draft.subject)
+
+    def key(self, draft: MappingDraft) -> tuple[str, ...]:
+        """Choose a key for a table without a primary key: unique columns that cannot be null."""
+        if (table := self._tables.get(draft)) is None:
+            return ()
+        relation, required = table.relation, {*table.header} - table.nullable_columns
+        keys = sorted(
+            relation.unique_keys, key=lambda key: (len(key), not names.is_id_like(key[0]))
+        )
+        keys += [relation.parent.primary_key] if relation.parent else []
+        return next((key for key in keys if key and required >= {*key}), ())
+
+    def add_references(self, draft: MappingDraft, flagged: Container[str]) -> set[str]:
+        """Turn a table's declared foreign keys into references, and return their columns."""
+        table = draft.profile.table
+        for foreign in table.foreign_keys or ():
+            first = foreign.columns[0]
+            if first not in flagged and (target := self._target(draft, foreign)):
+                label, subject, key = target
+                kind = names.reference_type(first if len(key) == 1 else "", subject)
+                places = (first, *reversed(foreign.columns))  # foreign keys may share columns
+                place = next(
+                    (one for one in places if one not in draft.references), f"{first} {label}"
+                )
+                draft.references[place] = Reference(foreign.columns, label, key, type=kind)
+        return {name for foreign in table.foreign_keys or () for name in foreign.columns}
+
+    def _target(self, draft: MappingDraft, foreign: ForeignKey) -> _Target | None:
+        table = draft.profile.table
+        referred = table.catalog.get(foreign.table) if isinstance(table, SqlTable) else None
+        for other in self._drafts:
+            there = other.profile.table
+            if isinstance(there, SqlTable):
+                is_meant = referred in (there.relation, *there.relation.members)
+            else:
+                is_meant = there.name.lower() == foreign.table.lower()
+            if is_meant and there.sources == table.sources:
+                key = tuple(column_in(there, name) for name in foreign.key) or there.primary_key
+                if not all(key) or len(key) != len(foreign.columns):
+                    return None
+                stored = tuple(other.profile.columns[name].name for name in key)
+                return other.labels[0], other.subject, stored
+        return self._target_in_graph(draft, foreign, referred) if referred else None
+
+    def _target_in_graph(
+        self, draft: MappingDraft, foreign: ForeignKey, referred: Relation
+    ) -> _Target | None:
+        """Find the nodes of a table that is not in this import, but may have been in another."""
+        stored = self._graph.properties_of(referred.label) if self._graph else set()
+        if referred.label and stored >= {*foreign.key}:
+            return referred.label, subject_of_label(referred), foreign.key
+        lacking = f"whose nodes lack {', '.join(foreign.key)}" if referred.label else ""
+        draft.profile.notes.append(
+            f"{', '.join(foreign.columns)} refers to {referred.name}, "
+            f"{lacking or 'which is not imported'}, and stays a property; --table adds that table"
+        )
+        return None
+
+    def has_both_ends(self, draft: MappingDraft, ends: Sequence[str]) -> bool:
+        """Whether each row of a table will have a value in all columns ``ends``."""
+        table = draft.profile.table
+        if draft.type:  # the graph has these rows as relationships
+            return True
+        declared = {name for foreign in table.foreign_keys or () for name in foreign.columns}
+        nullable = table.nullable_columns & declared & {*ends}
+        if not nullable:
+            return all(map(draft.profile.is_filled, ends))
+        # Many mappers omit NOT NULL in a join table. Its row means nothing without both values.
+        return not draft.key and {*table.header} == {*ends}
+
+    def keep_columns(self, draft: MappingDraft) -> None:
+        """Store the columns of foreign keys by which others find a node, or that its label has."""
+        label, columns = "".join(draft.labels[:1]), draft.profile.columns
+        used = [one for d in self._drafts for one in (*d.ends, *d.references.values())]
+        wanted = {name for one in used if one.label == label for name in one.key}
+        table = self._tables.get(draft)
+        referred = table.relation.referred_columns if table else set()
+        for reference in draft.references.values() if draft.kind == NODES else ():
+            for name in reference.columns:
+                stored = columns[name].name
+                graph = self._graph if draft.label else None
+                is_needed = name in referred or stored in wanted
+                if is_needed or (graph and graph.has_beside(label, stored, reference.type)):
+                    draft.kept.add(name)
+
+    def set_types(self, draft: MappingDraft, flagged: Container[str]) -> None:
+        """Give each column of numbers or geometries one type, unless the graph has another."""
+        if (table := self._tables.get(draft)) is None:
+            return
+        columns, of_nodes = draft.profile.columns, draft.kind == NODES
+        owner = draft.label if of_nodes else draft.type
+        for name, _, source, _ in table.selected:
+            if name in flagged or not (kind := _column_type(table, name, source)):
+                continue
+            # Decimals with a declared fraction have always been floats.
+            was_other = source.name != DECIMAL or source.is_whole or source.has_any_scale
+            condition, keeping = _FORMER_TYPES.get((source.name, kind), ("", ""))
+            if condition and was_other and owner and self._graph:
+                stored = columns[name].name
+                if self._graph.has_values(owner, stored, condition, of_nodes=of_nodes):
+                    kind = keeping
+            table.column_types[name] = kind
+            # An array that no list can hold stays JSON text.
+            columns[name] = replace(columns[name], type=kind, keeps_misfits=kind.endswith("[]"))
+
+
+def _column_type(table: SqlTable, name: str, source: SourceType) -> str:
+    """The one type for all values of a column; empty if the column needs no choice."""
+    if source.name == FLAG:
+        return "long" if int in table.value_types(name) else "boolean"
+    if source.name == GEOMETRY and not source.is_array:
+        return table.column_types[name]
+    if source.name != DECIMAL or (source.is_array and source.is_whole):
+        return ""
+    if source.is_array:
+        return "double[]"
+    if not table.may_be_whole(name) or float in table.value_types(name):
+        return "double"
+    return "string" if str in table.value_types(name) else "long"

@@ -1,0 +1,85 @@
+"""What the catalog of a SQL database declares: its tables, with their columns and keys."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from rayft.actors.tools.transfer.sources.cells import SourceType
+from rayft.actors.tools.transfer.tables.table import ForeignKey
+
+__all__ = ["Relation", "SelectedColumn", "link_tables"]
+
+
+@dataclass(slots=True, eq=False)
+class Relation:
+    """A table or view in a database's catalog, or a query."""
+
+    name: str  # qualified by the schema only if the search path does not find the table
+    sql: str  # the SQL after FROM
+    schema: str = ""  # empty for a query
+    table: str = ""
+    oid: int = 0  # only in PostgreSQL
+    # If this relation is imported only when the user names it: its category, such as "views".
+    why_left_out: str = ""
+    is_table: bool = False  # whether it can declare keys and NOT NULL, which a view cannot
+    is_partition: bool = False
+    is_lockable: bool = False
+    notes: list[str] = field(default_factory=list)
+    column_names: Sequence[str] = ()
+    primary_key: tuple[str, ...] = ()
+    unique_keys: list[tuple[str, ...]] = field(default_factory=list)
+    foreign_keys: list[ForeignKey] = field(default_factory=list)
+    # The columns that foreign keys refer to, including those of tables outside the import.
+    referred_columns: set[str] = field(default_factory=set)
+    parent: Relation | None = field(default=None, repr=False)
+    # Its partitions, or the tables that inherit from it.
+    children: list[Relation] = field(default_factory=list, repr=False)
+    # The descendants whose rows are imported as rows of this table.
+    members: list[Relation] = field(default_factory=list, repr=False)
+    # The label and the relationship type under which an earlier import has stored its rows.
+    label: str = ""
+    relationship_type: str = ""
+
+    @property
+    def qualified_name(self) -> str:
+        return f"{self.schema}.{self.table}" if self.schema else ""
+
+    def descendants(self, separate: Container[Relation] = ()) -> list[Relation]:
+        """List the tables below this one, without the inheriting tables in ``separate``."""
+        found = []
+        for child in self.children:
+            if child.is_partition or child not in separate:
+                found += [child, *child.descendants(separate)]
+        return list(dict.fromkeys(found))
+
+    def include(self, members: list[Relation]) -> None:
+        """Take the rows of ``members`` as this table's rows, and adopt their foreign keys."""
+        self.members = members
+        if inheriting := [one for one in members if not one.is_partition]:
+            # PostgreSQL does not apply a table's foreign keys to the tables that inherit from it.
+            self.foreign_keys = [replace(key, is_enforced=False) for key in self.foreign_keys]
+            self.notes.append(f"its rows include those of {len(inheriting):,} inheriting tables")
+        own = {*self.column_names}
+        for key in (key for member in members for key in member.foreign_keys):
+            is_new = all(key.columns != known.columns for known in self.foreign_keys)
+            if is_new and own >= {*key.columns}:
+                self.foreign_keys.append(replace(key, is_enforced=False))
+        if extra := sorted({name for one in inheriting for name in one.column_names} - own):
+            self.notes.append(f"only inheriting tables have {', '.join(extra)}, which is left out")
+
+
+class SelectedColumn(NamedTuple):
+    name: str
+    sql: str  # the expression that reads it from a relation with the alias q
+    type: SourceType
+    is_required: bool = False  # whether it is declared NOT NULL
+
+
+def link_tables(relations: Sequence[Relation]) -> None:
+    """Record in each relation which of its columns the foreign keys of others refer to."""
+    by_name = {one.name: one for one in relations}
+    for key in (key for one in relations for key in one.foreign_keys):
+        if key.table in by_name:
+            by_name[key.table].referred_columns.update(key.key)
