@@ -223,7 +223,8 @@ def test_each_table_keeps_its_name_in_a_refresh_of_its_own(db, source, is_older)
 
 @pytest.mark.parametrize("is_older", [False, True])
 def test_tables_of_one_name_in_two_schemas_are_not_confused(db, source, is_older):
-    source.run("""CREATE TABLE auth.users (id int PRIMARY KEY); CREATE TABLE users (id int PRIMARY KEY);
+    source.run("""CREATE TABLE auth.users (id int PRIMARY KEY);
+        CREATE TABLE users (id int PRIMARY KEY);
         CREATE TABLE posts (id int PRIMARY KEY, user_id int REFERENCES auth.users);
         INSERT INTO auth.users VALUES (1); INSERT INTO users VALUES (1);
         INSERT INTO posts VALUES (1, 1)""")
@@ -273,7 +274,8 @@ def test_saving_again_keeps_edits_and_reads_no_ignored_column(db, source, select
 
 def test_a_user_needs_no_privilege_on_an_ignored_column(db, source):
     source.run(f"""{SHOP}; CREATE USER clerk PASSWORD '{sql_servers.PASSWORD}';
-        GRANT USAGE ON SCHEMA public TO clerk; GRANT SELECT (id, name) ON shop_customers TO clerk""")
+        GRANT USAGE ON SCHEMA public TO clerk;
+        GRANT SELECT (id, name) ON shop_customers TO clerk""")
     said = str(db.import_files(source.address.replace("ada@", "clerk@"), table="shop_customers"))
     assert "may not read fax, card" in said and labels(db) == {"ShopCustomer": 2}
 
