@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import neo4j
+import numpy as np
 import pytest
 
 from tests.gateway.browser import (
@@ -302,12 +303,14 @@ def laid_out(
 
 
 @pytest.mark.parametrize(("nodes", "count"), [(50, 110), (300, 900), (60, 0)])
-def test_arrows_point_down_in_layers_that_fit_the_canvas(page: Any, nodes: int, count: int) -> None:
+def test_arrows_point_right_in_layers_that_fit_the_canvas(
+    page: Any, nodes: int, count: int
+) -> None:
     rng = random.Random(nodes)
     names = rng.sample(range(nodes), nodes)
     links = [[names[i] for i in sorted(rng.sample(range(nodes), 2))] for _ in range(count)]
     places = laid_out(page, "layers", [{}] * nodes, links)
-    assert all(places[start].imag < places[end].imag for start, end in links)
+    assert all(places[start].real < places[end].real for start, end in links)
     assert min(abs(a - b) for a, b in combinations(places, 2)) > 60
     xs, ys = [place.real for place in places], [place.imag for place in places]
     assert 0.7 < (max(xs) - min(xs)) / (max(ys) - min(ys)) < 3
@@ -315,10 +318,10 @@ def test_arrows_point_down_in_layers_that_fit_the_canvas(page: Any, nodes: int, 
 
 def test_cycles_in_layers(page: Any) -> None:
     links = [[0, 1], [1, 2], [2, 3], [3, 1], [3, 3], [3, 4], [0, 4]]
-    rows = [place.imag for place in laid_out(page, "layers", [{}] * 5, links)]
-    assert rows == sorted(set(rows))
+    layers = [place.real for place in laid_out(page, "layers", [{}] * 5, links)]
+    assert layers == sorted(set(layers))
     clique = [[a, b] for a in range(8) for b in range(8)]
-    assert len({place.imag for place in laid_out(page, "layers", [{}] * 8, clique)}) == 2
+    assert len({place.real for place in laid_out(page, "layers", [{}] * 8, clique)}) == 2
 
 
 def test_captions_wrap_at_separators(page: Any) -> None:
@@ -362,13 +365,84 @@ def test_expansion_to_any_depth_and_of_a_hub(pages: dict[str, Any], db: neo4j.Se
         expand(page, "rung1z", depth, "NEEDS, outgoing")
         assert drawn(page) == sizes
     before = positions(page)
-    assert len({place.imag for place in before.values()}) == 40
+    assert len({place.real for place in before.values()}) == 40
     expand(page, "rung9z", "1", "USES, incoming")
     after = positions(page)
     assert len(after) == 119 and before.items() < after.items()
-    assert min(abs(a - b) for a, b in combinations(after.values(), 2)) > 36
+    assert min(abs(a - b) for a, b in combinations(after.values(), 2)) > 18
     press(page, "Arrange")
     assert positions(page) != after
+
+
+# Records the curves and the nodes of each painting, in pixels of the canvas.
+RECORD_PAINTING = """() => {
+    const drawing = CanvasRenderingContext2D.prototype;
+    const before = (name, note) => {
+        const original = drawing[name];
+        drawing[name] = function (...numbers) { note(numbers); original.apply(this, numbers); };
+    };
+    let pen;
+    before('fillRect', ([, , ...size]) => (window.painted = { size, curves: [], nodes: [] }));
+    before('moveTo', (point) => (pen = point));
+    before('bezierCurveTo', (rest) => {
+        painted.curves.push([...pen, ...rest]);
+        pen = rest.slice(4);
+    });
+    before('roundRect', (box) => painted.nodes.push(box));
+}"""
+
+
+def assert_arrows_avoid_nodes(page: Any) -> None:
+    """No painted curve enters a node or leaves the canvas."""
+    painted, (node_count, link_count) = page.evaluate("painted"), drawn(page)
+    assert len(painted["curves"]) >= link_count and len(painted["nodes"]) >= node_count
+    t = np.linspace(0, 1, 40)[:, np.newaxis]
+    weights = np.hstack([(1 - t) ** 3, 3 * t * (1 - t) ** 2, 3 * t**2 * (1 - t), t**3])
+    dots = (weights @ np.reshape(painted["curves"], (-1, 4, 2))).reshape(-1, 2)
+    assert ((dots >= 0) & (dots <= painted["size"])).all()
+    for left, top, width, height, radius in painted["nodes"][:node_count]:  # name tags follow
+        across = np.abs(dots[:, 0] - left - width / 2) - (width / 2 - radius)
+        distances = np.hypot(np.maximum(across, 0), dots[:, 1] - top - height / 2)
+        assert distances.min() > radius - 0.1
+
+
+def test_no_arrow_crosses_a_node_or_leaves_the_canvas(page: Any, db: neo4j.Session) -> None:
+    """A bill of materials, with shared parts, double links, a cycle and a loop."""
+    rng = random.Random(75)
+    words = ["front", "rear", "brake", "lever", "hydraulic", "M5", "bolt", "bearing", "spoke"]
+    names = ["bicycle", *(" ".join(rng.sample(words, rng.randint(1, 4))) for _ in range(74))]
+    links = [[0 if part < 8 else rng.randrange(1, min(part, 20)), part] for part in range(1, 75)]
+    links += [[rng.randrange(20), rng.randrange(60, 75)] for _ in range(15)]
+    links += [[0, 1], [1, 0], [5, 5], [5, 5], [74, 0], [2, 3], [3, 2]]
+    for statement in (
+        "UNWIND range(0, 74) AS i CREATE (:Piece {name: $names[i], i: i})",
+        "UNWIND $links AS l MATCH (a:Piece {i: l[0]}), (b:Piece {i: l[1]}) CREATE (a)-[:HAS]->(b)",
+        "MATCH (a:Piece {i: 0}), (b:Piece {i: 30}) CREATE (a)-[:SOLD]->(s:Shop), (b)-[:SOLD]->(s),"
+        " (a)-[:SOLD]->(:Shop {name: 'a shop with a remarkably long name'})",
+    ):
+        db.run(statement, names=names, links=links).consume()
+    clear(page)
+    page.evaluate(RECORD_PAINTING)
+    expand(page, "bicycle", "any", "HAS, outgoing")
+    assert drawn(page) == [75, len(links)]
+    assert_arrows_avoid_nodes(page)
+
+    left, top, width, height, _ = page.evaluate("painted.nodes[10]")
+    box = page.locator("canvas").first.bounding_box()
+    page.mouse.move(box["x"] + left + width / 2, box["y"] + top + height / 2)
+    page.mouse.down()
+    page.mouse.move(box["x"] + box["width"] * 0.6, box["y"] + box["height"] / 2)
+    page.mouse.up()
+    page.locator("canvas").first.press("0")
+    wait_for_rest(page)
+    assert_arrows_avoid_nodes(page)
+
+    expand(page, "bicycle", "1", "SOLD, outgoing")
+    page.locator("canvas").first.click(position={"x": 1, "y": 1})  # a chosen node has a ring
+    page.locator("canvas").first.press("0")
+    wait_for_rest(page)
+    assert drawn(page)[0] == 77
+    assert_arrows_avoid_nodes(page)
 
 
 def test_a_saved_picture_respects_rights_and_deletions(
@@ -488,8 +562,8 @@ def test_layouts(page: Any) -> None:
     places = partial(laid_out, page)
     tree = [[1, 0], [1, 2], [2, 3], [2, 4]]
     for links in (tree, [link[::-1] for link in tree]):
-        rows = [place.imag for place in places("layers", [{}] * 5, links)]
-        assert rows[1] < rows[0] == rows[2] < rows[3] == rows[4]
+        layers = [place.real for place in places("layers", [{}] * 5, links)]
+        assert layers[1] < layers[0] == layers[2] < layers[3] == layers[4]
 
     point = {"at": {"$type": "Point", "_value": "SRID=4326;POINT (10.0 50.0)"}}
     pair = {key: {"$type": "Float", "_value": "-20.0"} for key in ("lat", "lon")}

@@ -7,8 +7,8 @@ const CUT_WIDTH_PX_MIN = 42;
 const LINE_HEIGHT = 1.15;
 // A line may end after a space, a hyphen or another separator, and between the words of camelCase.
 const LINE_BREAKS = /(?<=.[ _/@:-])(?![ _/@:-])|(?<=\.)(?=\p{L})|(?<=\p{Ll}{2})(?=\p{Lu})/u;
-// A capsule is as wide as its caption in this font, within these widths.
-const CAPSULE = { fontPx: 13, oneLinePx: 90, widthPxMax: 150 };
+// A capsule holds its caption in one line. These are its measures for a node of the usual size.
+const CAPSULE = { fontPx: 13, radius: 9, widthPxMax: 260, usualNodeRadius: 30, fontPxMin: 6.5 };
 // How many of the nodes in sight get a name tag at most. Tags would hide the dots of a large picture.
 const tagsMax = (nodeCount) => (nodeCount > 600 ? 25 : 150);
 const TAG_PX = { font: 10, height: 14, widthMax: 150 };
@@ -20,28 +20,26 @@ ruler.font = font(CAPSULE.fontPx);
 
 const piecesOf = (caption) => caption.trim().replace(/\s+/g, " ").split(LINE_BREAKS);
 
-/** The radius and stretch of a flat node that holds its caption in one or two lines. */
+/** The radius and stretch of a flat node that holds its caption in one line. */
 export function capsuleFor({ caption, radius }) {
-  const widths = piecesOf(caption).map((piece) => ruler.measureText(piece).width);
-  const total = widths.reduce((sum, width) => sum + width, 0);
-  let firstLine = 0;
-  const splits = widths.map((width) => Math.max((firstLine += width), total - firstLine));
-  const width = total <= CAPSULE.oneLinePx ? total : Math.min(...splits, CAPSULE.widthPxMax);
-  return { radius: radius * 0.6, stretch: (Math.max(width / 2 - 7, 6) * radius) / 30 };
+  const width = Math.min(ruler.measureText(piecesOf(caption).join("")).width, CAPSULE.widthPxMax);
+  const size = radius / CAPSULE.usualNodeRadius;
+  return { radius: CAPSULE.radius * size, stretch: Math.max(width / 2, 8) * size };
 }
 
 /** Writes a caption in the largest font in which it fits. Returns "whole", "cut" or "omitted". */
 export function drawCaption(context, shape) {
   const { node, x, y, radius, stretch } = shape;
+  if (stretch) return drawInCapsule(context, shape);
   if (radius < RADIUS_PX_MIN) return "omitted";
-  let pixels = Math.round(Math.min(Math.max(radius * (stretch ? 0.7 : 0.42), 10), 15)) + 1;
+  let pixels = Math.round(Math.min(Math.max(radius * 0.42, 10), 15)) + 1;
   let wrapped;
   do {
     pixels -= 1;
     context.font = font(pixels);
     wrapped = wrap(context, node.caption, shape, pixels);
   } while (!wrapped.isWhole && pixels > FONT_PX_MIN);
-  const prefersTag = 2 * (radius + stretch) < CUT_WIDTH_PX_MIN && !node.change;
+  const prefersTag = 2 * radius < CUT_WIDTH_PX_MIN && !node.change;
   if (!wrapped.isWhole && prefersTag) return "omitted";
   context.fillStyle = "#fff";
   wrapped.lines.forEach((line, index, { length }) => {
@@ -50,15 +48,25 @@ export function drawCaption(context, shape) {
   return wrapped.isWhole ? "whole" : "cut";
 }
 
-/** Breaks a caption into lines that fit into a shape. An ellipsis marks a cut. */
-function wrap(context, caption, { radius, stretch }, pixels) {
+function drawInCapsule(context, { node, x, y, radius, stretch }) {
+  const pixels = (CAPSULE.fontPx * radius) / CAPSULE.radius;
+  if (pixels < CAPSULE.fontPxMin) return "omitted";
+  Object.assign(context, { font: font(Math.min(pixels, 16)), fillStyle: "#fff" });
+  const whole = piecesOf(node.caption).join("");
+  const line = cutToFit(whole, (short) => context.measureText(short).width <= 2 * stretch + radius);
+  context.fillText(line, x, y + 0.5);
+  return line === whole ? "whole" : "cut";
+}
+
+/** Breaks a caption into lines that fit into a circle. An ellipsis marks a cut. */
+function wrap(context, caption, { radius }, pixels) {
   const pieces = piecesOf(caption);
-  const height = (stretch ? 2.1 : 1.6) * radius;
+  const height = 1.6 * radius;
   const linesMax = Math.min(Math.floor(height / (LINE_HEIGHT * pixels)), pieces.length);
   for (let count = 1; ; count += 1) {
     const fits = (line, index) => {
       const offset = (Math.abs(index - (count - 1) / 2) * LINE_HEIGHT + 0.3) * pixels;
-      const room = 2 * (Math.sqrt(radius ** 2 - offset ** 2) + stretch) - 2;
+      const room = 2 * Math.sqrt(radius ** 2 - offset ** 2) - 2;
       return context.measureText(line.trim()).width <= room;
     };
     const lines = [pieces[0]];
@@ -75,7 +83,7 @@ function wrap(context, caption, { radius, stretch }, pixels) {
 
 function cutToFit(line, fits) {
   if (fits(line)) return line;
-  const letters = [...line].slice(0, 30);
+  const letters = [...line].slice(0, 50);
   while (letters.length > 1 && !fits(`${letters.join("")}…`)) letters.pop();
   return `${letters.join("")}…`;
 }

@@ -4,8 +4,9 @@
 import { counted } from "../client/values.js";
 import { download, h } from "../common/dom.js";
 import { taggedAt } from "./captions.js";
+import { alignColumns, extendColumns } from "./columns.js";
 import { byCoordinates } from "./coordinate_layout.js";
-import { curveOf, draw, pointOn, shapeOf } from "./graph_drawing.js";
+import { curveOf, draw, endsOf, pointOn, shapeOf } from "./graph_drawing.js";
 import { indexPairs } from "./graph_model.js";
 import { extend } from "./incremental_layout.js";
 import { inLayers } from "./layered_layout.js";
@@ -141,6 +142,7 @@ export class GraphCanvas {
     const number = (this.#arrangement += 1);
     const [nodes, room] = [this.#nodes, this.#room];
     this.canvas.setAttribute("aria-busy", "true");
+    for (const link of this.#links) link.route = null;
     if (room.width <= 0 || room.height <= 0) {
       this.#arrangedFor = null; // it is not on the page yet
       return;
@@ -158,7 +160,7 @@ export class GraphCanvas {
     if (grows) this.isPinned = !isAnew;
     const steps = isAnew
       ? LAYOUTS[this.#layout](nodes, pairs, room.width, room.height)
-      : extend(nodes, pairs, this.#placed, isLayered);
+      : (isLayered ? extendColumns : extend)(nodes, pairs, this.#placed);
     let step;
     for (let pauseAt = performance.now() + WORK_MS; !(step = steps.next()).done; ) {
       if (performance.now() < pauseAt) continue;
@@ -177,8 +179,10 @@ export class GraphCanvas {
   }
 
   #settle() {
-    for (const link of this.#links) link.detour = null;
-    if (this.#layout === "layers") routeLinks(this.#nodes, this.#links);
+    if (this.#layout === "layers") {
+      alignColumns(this.#nodes);
+      routeLinks(this.#nodes, this.#links);
+    }
     this.paint();
     this.element.dispatchEvent(new Event("settled"));
   }
@@ -216,12 +220,17 @@ export class GraphCanvas {
   }
 
   #fittingView() {
-    const looped = new Set(this.#links.filter((l) => l.start === l.end).map((l) => l.source));
+    const loops = this.#links.filter((link) => link.start === link.end && !link.route);
+    const looped = new Set(loops.map((link) => link.source));
+    // A Bézier curve stays between its control points.
+    const bends = this.#links.flatMap((link) => link.route ?? []);
     const extent = (axis) => {
       const reach = (node) =>
         (axis === "x" ? halfWidth(node) : node.radius) + (looped.has(node) ? 45 : 0);
-      const low = Math.min(...this.#nodes.map((node) => node[axis] - reach(node)));
-      const high = Math.max(...this.#nodes.map((node) => node[axis] + reach(node)));
+      let low = Math.min(...this.#nodes.map((node) => node[axis] - reach(node)));
+      let high = Math.max(...this.#nodes.map((node) => node[axis] + reach(node)));
+      for (const bend of bends)
+        [low, high] = [Math.min(low, bend[axis]), Math.max(high, bend[axis])];
       return this.#nodes.length ? [(low + high) / 2, high - low] : [0, 1];
     };
     const [[x, wide], [y, high], { width, height }] = [extent("x"), extent("y"), this.#room];
@@ -270,7 +279,10 @@ export class GraphCanvas {
     moved.x += x / scale;
     moved.y += y / scale;
     const others = this.#nodes.filter((node) => node !== drag.node && node.x !== undefined);
-    if (drag.node) separate([drag.node, ...others]);
+    if (drag.node && this.#layout !== "layers") separate([drag.node, ...others]);
+    for (const link of this.#links) {
+      if (link.source === drag.node || link.target === drag.node) link.route = null;
+    }
     this.paint();
   }
 
@@ -308,7 +320,7 @@ export class GraphCanvas {
     let nearest = { link: null, distance: 7 };
     for (const link of this.#links) {
       const curve = curveOf(link, this.#view);
-      const [start, , , end] = curve.points;
+      const [start, end] = endsOf(curve);
       const steps = Math.min(Math.ceil(Math.hypot(end.x - start.x, end.y - start.y) / 6) + 12, 200);
       for (let step = 0; step <= steps; step += 1) {
         const { x, y } = pointOn(curve, step / steps);

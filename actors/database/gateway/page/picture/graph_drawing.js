@@ -45,14 +45,16 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   const inFront = curves.filter(({ link }) => !isFaded(link));
   // Lines that would cover the canvas are paler, so that they do not merge into a surface. So are
   // those that only pass by.
-  const lengthOf = ({ points }) =>
-    Math.min(Math.hypot(points[0].x - points[3].x, points[0].y - points[3].y), width);
+  const lengthOf = (curve) => {
+    const [start, end] = endsOf(curve);
+    return Math.min(Math.hypot(start.x - end.x, start.y - end.y), width);
+  };
   const paleness = (some) => {
     const ink = some.reduce((sum, curve) => sum + lengthOf(curve) * weightOf(curve.link), 0);
     const cover = ink / (width * height);
     return Math.min(Math.max((0.06 / cover) ** 0.6, 0.03), 1);
   };
-  const endsInSight = ({ points }) => inSight(points[0]) || inSight(points[3]);
+  const endsInSight = (curve) => endsOf(curve).some(inSight);
   const [front, back] = [paleness(inFront.filter(endsInSight)), paleness(curves)];
   for (const curve of [...curves.filter(({ link }) => isFaded(link)), ...inFront]) {
     const { link } = curve;
@@ -91,8 +93,12 @@ export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   return { tags, omitted: [...omitted] };
 }
 
-/** A relationship on the screen, as the four points of a cubic Bézier curve. */
-export function curveOf({ source, target, lane, bundle, detour }, view) {
+/** A relationship on the screen, as a chain of cubic Bézier curves (`link_routes.js`). */
+export function curveOf({ source, target, lane, bundle, route }, view) {
+  if (route) {
+    const onScreen = ({ x, y }) => ({ x: x * view.scale + view.x, y: y * view.scale + view.y });
+    return { points: route.map(onScreen), isLoop: source === target };
+  }
   const [from, to] = [shapeOf(source, view), shapeOf(target, view)];
   if (source === target) {
     const angle = -Math.PI / 2 + (lane * 2 * Math.PI) / Math.max(bundle.length, 4);
@@ -102,7 +108,6 @@ export function curveOf({ source, target, lane, bundle, detour }, view) {
     });
     return { points: [at(-0.45, 0), at(-0.55, 55), at(0.55, 55), at(0.45, 1)], isLoop: true };
   }
-  if (from.stretch) moveToPorts(from, to);
   const [x, y] = [to.x - from.x, to.y - from.y];
   const length = Math.hypot(x, y) || 1;
   // Several relationships between two nodes bend to both sides.
@@ -114,31 +119,17 @@ export function curveOf({ source, target, lane, bundle, detour }, view) {
   });
   const free = (length - from.radius - to.radius) / length / 3;
   const [first, second] = [1, 2].map((third) => control(from.radius / length + third * free));
-  if (detour) {
-    first.x += detour[0] * view.scale;
-    second.x += detour[1] * view.scale;
-  }
   return { points: [towards(from, first, 0), first, second, towards(to, second, 1)] };
 }
 
-/**
- * Replaces two capsules by the places at which a link meets them. Between rows, these lie on the
- * edges that face each other, so that a flat link does not pass behind the other nodes of a row.
- */
-function moveToPorts(from, to) {
-  const [x, y] = [to.x - from.x, to.y - from.y];
-  const lean = x / (Math.hypot(x, y) || 1);
-  from.x += lean * from.stretch;
-  to.x -= lean * to.stretch;
-  if (Math.abs(y) <= from.radius + to.radius) return;
-  from.y += Math.sign(y) * from.radius;
-  to.y -= Math.sign(y) * (to.radius + 1);
-  from.radius = to.radius = 0;
-}
+export const endsOf = ({ points }) => [points[0], points.at(-1)];
 
-/** The point at `share` (0 to 1) of a curve. */
-export function pointOn({ points }, share) {
-  const [a, b, c, d] = points;
+/** The point at `along` (0 to 1) of a chain of curves. */
+export function pointOn({ points }, along) {
+  const count = (points.length - 1) / 3;
+  const number = Math.min(Math.floor(along * count), count - 1);
+  const [a, b, c, d] = points.slice(3 * number);
+  const share = along * count - number;
   const rest = 1 - share;
   const mix = (axis) =>
     rest ** 3 * a[axis] +
@@ -153,15 +144,21 @@ function towards(circle, aim, gap) {
   return { x: circle.x + (aim.x - circle.x) * share, y: circle.y + (aim.y - circle.y) * share };
 }
 
-function drawCurve(context, { points: [start, first, second, tip] }, scale) {
+function drawCurve(context, { points }, scale) {
+  const tip = points.at(-1);
   context.beginPath();
-  context.moveTo(start.x, start.y);
-  if (scale < 0.25)
-    context.lineTo(tip.x, tip.y); // neither bends nor arrowheads could be seen
-  else context.bezierCurveTo(first.x, first.y, second.x, second.y, tip.x, tip.y);
+  context.moveTo(points[0].x, points[0].y);
+  if (scale < 0.25 && points.length === 4) {
+    context.lineTo(tip.x, tip.y); // such a bend could not be seen
+  } else {
+    for (let at = 1; at < points.length; at += 3) {
+      const [first, second, end] = points.slice(at, at + 3);
+      context.bezierCurveTo(first.x, first.y, second.x, second.y, end.x, end.y);
+    }
+  }
   context.stroke();
-  if (scale < 0.25) return;
-  const angle = Math.atan2(tip.y - second.y, tip.x - second.x);
+  if (scale < 0.25) return; // nor could an arrowhead
+  const angle = Math.atan2(tip.y - points.at(-2).y, tip.x - points.at(-2).x);
   const size = Math.min(4 + 5 * scale, 11);
   context.beginPath();
   context.moveTo(tip.x, tip.y);
@@ -181,19 +178,22 @@ function drawTypes(context, curves, shapes) {
   const isFree = (dot) => taken.near(dot).every((other) => gapBetween(other, dot) > 0);
   const written = curves.filter((curve) => {
     if (counts.get(curve.link.type) > LINKS_OF_TYPE_MAX) return false;
-    const [start, , , end] = curve.points;
-    const angle = curve.isLoop ? 0 : Math.atan((end.y - start.y) / (end.x - start.x || 1e-9));
+    const end = curve.points.at(-1);
     const { type, change } = curve.link;
     const words = change ? `${CHANGE_STYLES[change].sign} ${type}` : type;
     const width = context.measureText(words).width;
     // For collision tests, the text is approximated by a row of points.
     const count = Math.ceil(width / 8);
-    const dotsAround = ({ x, y }) =>
+    const dotsAround = ({ x, y, angle }) =>
       Array.from({ length: count + 1 }, (_, index) => {
         const along = (index / count - 0.5) * width;
         return { x: x + along * Math.cos(angle), y: y + along * Math.sin(angle), radius: 5 };
       });
-    const middles = [0.5, 0.44, 0.62, 0.38, 0.74, 0.26].map((share) => pointOn(curve, share));
+    const middles = [0.5, 0.44, 0.62, 0.38, 0.74, 0.26].map((share) => {
+      const [before, after] = [pointOn(curve, share - 0.02), pointOn(curve, share + 0.02)];
+      const slope = (after.y - before.y) / (after.x - before.x || 1e-9);
+      return { ...pointOn(curve, share), angle: curve.isLoop ? 0 : Math.atan(slope) };
+    });
     const leavesArrowhead = (dot) => Math.hypot(dot.x - end.x, dot.y - end.y) > 9;
     const fits = (dot) => isFree(dot) && leavesArrowhead(dot);
     const middle = middles.find((point) => dotsAround(point).every(fits));
@@ -201,7 +201,7 @@ function drawTypes(context, curves, shapes) {
     for (const dot of dotsAround(middle)) taken.add(dot);
     context.save();
     context.translate(middle.x, middle.y);
-    context.rotate(angle);
+    context.rotate(middle.angle);
     context.strokeText(words, 0, 0);
     context.fillText(words, 0, 0);
     context.restore();

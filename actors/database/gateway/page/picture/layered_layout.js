@@ -1,177 +1,156 @@
-// A layered layout (Sugiyama, Tagawa and Toda), in which arrows point down unless they close a cycle.
+// A layered layout (Sugiyama, Tagawa and Toda), in which arrows point right unless they close a
+// cycle. Each layer is a column, so a long caption takes no room from the other nodes of its layer.
 //
 // 1. Cycles and shortcuts are taken out (`hierarchy.js`).
-// 2. Each node gets a layer below all its parents.
+// 2. Each node gets a layer after all its parents.
 // 3. Sweeps sort each layer by the barycentres of its nodes' neighbours, which reduces crossings.
-// 4. A layer that is too wide for the canvas is wrapped into several rows.
-// 5. Nodes move towards their neighbours, and keep their order.
+// 4. Nodes move towards their neighbours, and keep their order.
+// 5. The connected components are piled up, in as many piles as suit the canvas.
 //
-// Long links get no dummy nodes, which would make a dependency graph many times wider than the
-// canvas. `link_routes.js` bends them around nodes instead.
+// Long links get no dummy nodes, which would make a dependency graph many times higher than the
+// canvas. `link_routes.js` leads them between the nodes instead.
 
+import { COLUMN_GAP, ROW_GAP, stack } from "./columns.js";
 import { hierarchyOf, transposed } from "./hierarchy.js";
-import { components, halfWidth, largestRadius, neighbourLists, sum } from "./layout.js";
+import { components, halfWidth, neighbourLists, SCALE_MAX, sum } from "./layout.js";
 
-const NODE_GAP = 14;
-const ROW_GAP = 8; // between the rows of a wrapped layer
-const LAYER_GAP = { min: 20, max: 130 };
 const SWEEPS = 12;
-// Captions are readable at this zoom, so layers are not wrapped to reach a larger one.
-const READABLE_SCALE = 0.8;
+const COMPONENT_GAP = 16;
+// On the screen, columns are at most this far apart, and rows get at most this much spare room.
+const COLUMN_GAP_PX_MAX = 220;
+const ROW_STRETCH_MAX = 2.2;
 
 /** Has the arguments and the result of `arrange` in `layout.js`. */
 export function* inLayers(nodes, links, width, height) {
   if (!nodes.length) return [];
   const { order, children } = hierarchyOf(nodes.length, links);
   const parents = transposed(children);
-  const places = nodes.map((node) => ({ x: 0, y: 0, width: 2 * halfWidth(node) + NODE_GAP }));
+  const places = nodes.map(({ radius, stretch }) => ({ x: 0, y: 0, radius, stretch }));
   for (const [rank, index] of order.entries()) {
-    const [above, below] = [parents, children].map((lists) => lists[index].map((i) => places[i]));
-    Object.assign(places[index], { rank, above, below });
+    const [before, after] = [parents, children].map((lists) => lists[index].map((i) => places[i]));
+    Object.assign(places[index], { rank, before, after });
   }
-  const groups = [];
+  const blocks = [];
   for (const members of components(neighbourLists(nodes.length, links))) {
     const layers = assignLayers(members.map((member) => places[member]));
     yield* reduceCrossings(layers);
-    groups.push(layers);
+    blocks.push({ layers, height: yield* placeRows(layers) });
   }
-  const rowHeight = 2 * largestRadius(nodes) + ROW_GAP;
-  for (const block of bestPacking(groups, rowHeight, width, height).blocks)
-    yield* placeBlock(block);
+  placePiles(bestPiles(blocks, width, height), width, height);
   return places.map(({ x, y }) => ({ x, y }));
 }
 
-/** The layers of one connected component, from the top. */
+/** The layers of one connected component, from the left. */
 function assignLayers(places) {
   places.sort((a, b) => a.rank - b.rank);
   const isTreeAlong = (side) => places.every((place) => place[side].length <= 1);
-  if (isTreeAlong("below") && !isTreeAlong("above")) {
-    // The arrows of this tree point to the parents, as REPORTS_TO does. Its root belongs on top.
-    for (const place of places.reverse()) [place.above, place.below] = [place.below, place.above];
+  if (isTreeAlong("after") && !isTreeAlong("before")) {
+    // The arrows of this tree point to the parents, as REPORTS_TO does. Its root comes first.
+    for (const place of places.reverse()) [place.before, place.after] = [place.after, place.before];
   }
   const layersOf = (others) => others.map((other) => other.layer);
-  for (const place of places) place.layer = Math.max(-1, ...layersOf(place.above)) + 1;
+  for (const place of places) place.layer = Math.max(-1, ...layersOf(place.before)) + 1;
   for (const place of places.toReversed()) {
-    // Moving such a node down shortens more links than it lengthens.
-    if (place.below.length > place.above.length)
-      place.layer = Math.min(...layersOf(place.below)) - 1;
+    // Moving such a node to the right shortens more links than it lengthens.
+    if (place.after.length > place.before.length)
+      place.layer = Math.min(...layersOf(place.after)) - 1;
   }
   places.sort((a, b) => a.layer - b.layer);
   return [...Map.groupBy(places, (place) => place.layer).values()];
 }
 
-const widthOf = (row) => sum(row, (place) => place.width);
+const heightOf = (layer) => sum(layer, (place) => 2 * place.radius + ROW_GAP);
 const barycentre = (place, others) =>
-  others.length ? sum(others, (other) => other.x) / others.length : place.x;
+  others.length ? sum(others, (other) => other.y) / others.length : place.y;
 
 function* reduceCrossings(layers) {
-  // The first and the last sweep go down, which leaves a tree without crossings.
+  // The first and the last sweep go forward, which leaves a tree without crossings.
   for (let sweep = 0; sweep <= SWEEPS; sweep += 1) {
-    const isUp = sweep % 2 === 1;
-    for (const layer of isUp ? layers.toReversed() : layers) {
+    const isBack = sweep % 2 === 1;
+    for (const layer of isBack ? layers.toReversed() : layers) {
       for (const place of layer) {
-        const others = isUp || !place.above.length ? [...place.below, ...place.above] : place.above;
-        place.goal = barycentre(place, others);
+        const usesAll = isBack || !place.before.length;
+        place.goal = barycentre(place, usesAll ? [...place.after, ...place.before] : place.before);
       }
       layer.sort((a, b) => a.goal - b.goal);
-      placeRow(layer, Infinity);
+      stack(layer, (place) => place.goal);
     }
     yield;
   }
+}
+
+/** Gives the places of a component their y, from 0 to the height of its fullest layer. Returns that. */
+function* placeRows(layers) {
+  const height = Math.max(...layers.map(heightOf));
+  const keepInside = (layer) => {
+    const room = height - heightOf(layer);
+    let top = 0;
+    for (const place of layer) {
+      const highest = top + place.radius;
+      place.y = Math.min(Math.max(place.y, highest), highest + room);
+      top += 2 * place.radius + ROW_GAP;
+    }
+  };
+  for (let sweep = 0; sweep < SWEEPS; sweep += 1) {
+    for (const layer of sweep % 2 ? layers : layers.toReversed()) {
+      stack(layer, (place) => barycentre(place, [...place.before, ...place.after]));
+      keepInside(layer);
+    }
+    yield;
+  }
+  return height;
 }
 
 /**
- * Puts the places of a row as near to their goals as their order and widths allow, within `width`
- * around 0. Places that would overlap move as one run (pooling of adjacent violators).
+ * Piles the components up to `heightMax`. The components of a pile share their columns. Returns the
+ * piles, the size of the picture without the gaps between its columns, and the number of those.
  */
-function placeRow(row, width) {
-  const runs = [];
-  let used = 0;
-  for (const place of row) {
-    place.x = used + place.width / 2;
-    used += place.width;
-    const run = { count: 1, shift: place.goal - place.x };
-    while (runs.length && runs.at(-1).shift > run.shift) {
-      const { count, shift } = runs.pop();
-      run.shift = (run.shift * run.count + shift * count) / (run.count + count);
-      run.count += count;
+function pileUp(blocks, heightMax) {
+  const piles = [];
+  for (const block of blocks) {
+    if (!piles.length || piles.at(-1).height + block.height > heightMax)
+      piles.push({ blocks: [], widths: [], height: 0 });
+    const pile = piles.at(-1);
+    pile.blocks.push(block);
+    pile.height += block.height + COMPONENT_GAP;
+    for (const [number, layer] of block.layers.entries())
+      pile.widths[number] = Math.max(
+        pile.widths[number] ?? 0,
+        ...layer.map((p) => 2 * halfWidth(p)),
+      );
+  }
+  const widths = piles.flatMap((pile) => pile.widths);
+  const height = Math.max(...piles.map((pile) => pile.height)) - COMPONENT_GAP;
+  return { piles, width: sum(widths, (each) => each), height, gaps: widths.length - 1 };
+}
+
+/** The piles that let the picture be largest on the canvas, and that `scale`. */
+function bestPiles(blocks, width, height) {
+  let best = null;
+  for (let heightMax = Math.max(...blocks.map((block) => block.height)); ; heightMax *= 1.1) {
+    const piled = pileUp(blocks, heightMax);
+    const wide = piled.width + piled.gaps * COLUMN_GAP.usual;
+    const scale = Math.min(width / wide, height / piled.height, SCALE_MAX);
+    if (!best || scale >= best.scale) best = { ...piled, scale };
+    if (piled.piles.length === 1) return best;
+  }
+}
+
+/** Sets the final places. Spare room on the canvas goes between the columns and the rows. */
+function placePiles(best, width, height) {
+  const spare = (width / best.scale - best.width) / Math.max(best.gaps, 1);
+  const gap = Math.max(Math.min(spare, COLUMN_GAP_PX_MAX / best.scale), COLUMN_GAP.usual);
+  const stretch = Math.min(height / best.scale / best.height, ROW_STRETCH_MAX);
+  let left = 0;
+  for (const { blocks, widths } of best.piles) {
+    const middles = widths.map((each) => (left += each + gap) - gap - each / 2);
+    let top = 0;
+    for (const block of blocks) {
+      for (const [number, layer] of block.layers.entries()) {
+        for (const place of layer)
+          [place.x, place.y] = [middles[number], (top + place.y) * stretch];
+      }
+      top += block.height + COMPONENT_GAP;
     }
-    runs.push(run);
-  }
-  const shifts = runs.flatMap(({ count, shift }) => Array(count).fill(shift));
-  for (const [index, place] of row.entries())
-    place.x += Math.max(Math.min(shifts[index], width / 2 - used), -width / 2);
-}
-
-/** The packing that lets the picture be largest, with any spare height put between the layers. */
-function bestPacking(groups, rowHeight, width, height) {
-  const packing = (widthMax, layerGap) => {
-    const packed = pack(groups, widthMax, rowHeight, layerGap);
-    const scale = Math.min(width / packed.width, height / packed.height);
-    return { ...packed, widthMax, scale };
-  };
-  let best = packing(width / READABLE_SCALE, LAYER_GAP.min);
-  for (let widthMax = best.widthMax; width / widthMax > best.scale; widthMax *= 1.08) {
-    const wider = packing(widthMax, LAYER_GAP.min);
-    if (wider.scale >= best.scale) best = wider;
-  }
-  const scale = Math.min(best.scale, 1.1);
-  for (let gap = LAYER_GAP.min; gap <= LAYER_GAP.max; gap += 5) {
-    const taller = packing(best.widthMax, gap);
-    if (taller.scale >= scale) best = taller;
-  }
-  if (groups.length === 1) best.blocks[0].width = width / scale;
-  return best;
-}
-
-/** Wraps the layers of each component, and puts the components side by side on shelves. */
-function pack(groups, widthMax, rowHeight, layerGap) {
-  let [left, top, right, bottom] = [0, 0, 0, 0];
-  const blocks = groups.map((layers) => {
-    const rows = [];
-    let y = 0;
-    for (const layer of layers) {
-      const wrapped = wrapLayer(layer, widthMax);
-      for (const places of wrapped) rows.push({ places, y: (y += rowHeight) });
-      y += layerGap;
-    }
-    const width = Math.max(...rows.map(({ places }) => widthOf(places)));
-    if (left + width > widthMax) [left, top] = [0, bottom];
-    const block = { rows, left, top, width };
-    [right, bottom] = [Math.max(right, left + width), Math.max(bottom, top + y)];
-    left += width + NODE_GAP;
-    return block;
-  });
-  return { blocks, width: right, height: bottom - layerGap };
-}
-
-/** Deals a layer out to rows, so that nodes which were side by side stay near each other. */
-function wrapLayer(layer, widthMax) {
-  const length = Math.min(Math.ceil(widthOf(layer) / widthMax), layer.length);
-  const rows = Array.from({ length }, () => []);
-  const widths = rows.map(() => 0);
-  for (const place of layer) {
-    const shortest = widths.indexOf(Math.min(...widths));
-    rows[shortest].push(place);
-    widths[shortest] += place.width;
-  }
-  return rows;
-}
-
-function* placeBlock({ rows, left, top, width }) {
-  for (const { places } of rows) {
-    // Spare width goes between the nodes, where long links can pass.
-    const spare = Math.min((0.7 * (width - widthOf(places))) / places.length, width / 20);
-    for (const place of places) place.width += spare;
-  }
-  for (let sweep = 0; sweep < SWEEPS; sweep += 1) {
-    for (const { places } of sweep % 2 ? rows.toReversed() : rows) {
-      for (const place of places) place.goal = barycentre(place, [...place.above, ...place.below]);
-      placeRow(places, width);
-    }
-    yield;
-  }
-  for (const { places, y } of rows) {
-    for (const place of places) Object.assign(place, { x: left + width / 2 + place.x, y: top + y });
   }
 }
