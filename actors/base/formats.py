@@ -65,6 +65,7 @@ __all__ = [
     "ELEMENT_IDS",
     "GRAPH_TYPES",
     "GROUPS",
+    "HEALTH_FIGURES",
     "IDENTITIES",
     "KEPT_TRIGGER_RUNS",
     "LABEL_SETS",
@@ -167,6 +168,10 @@ PACKED_CHUNKS = 8
 GRAPH_TYPES = 8
 # From this format on, the head of a checkpoint has the outcomes of transactions compressed.
 COMPRESSED_OUTCOMES = 8
+
+# From this format on, servers exchange measured times, and a leader tells gateways its verdict on
+# them (``health/DESIGN.md``).
+HEALTH_FIGURES = 9
 
 # From this format on, a server's actor has a method of its own for bulk data (``rpc/traffic.py``).
 BULK_CALLS = 9

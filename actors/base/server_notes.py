@@ -6,7 +6,19 @@ from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-__all__ = ["NoteKind", "ServerNote", "joined", "notes_of_row", "obstacles"]
+__all__ = [
+    "ANSWERING",
+    "NoteKind",
+    "ServerNote",
+    "is_obstacle",
+    "joined",
+    "notes_of_row",
+    "obstacles",
+]
+
+# The values of the column ``health`` for a server that answers the leader. Only one that is "up"
+# counts for a majority.
+ANSWERING = ("up", "hung")
 
 
 class NoteKind(StrEnum):
@@ -14,6 +26,8 @@ class NoteKind(StrEnum):
 
     PROBLEM = "problem"  # a problem that fits no other kind
     DAMAGE = "damage"  # some databases have damaged blocks; the server serves the others
+    HUNG = "hung"  # the server answers, but stores nothing
+    SLOW = "slow"  # its disk, host or network is slow; it still counts for a majority
     MEMORY = "memory"
     STANDBY = "standby"  # this standby lags behind its source, or cannot follow it
     STUCK = "stuck"  # background work in a database or a gateway is stalled, whichever server leads
@@ -28,8 +42,15 @@ class ServerNote(NamedTuple):
 
 
 # Notes of these kinds do not forbid stopping another server. MEMORY is among them because all
-# servers run short of memory together, and raising the limit needs a restart of each.
-_NO_OBSTACLES = (NoteKind.MEMORY, NoteKind.STANDBY, NoteKind.STUCK, NoteKind.AUTHENTICATION)
+# servers run short of memory together, and raising the limit needs a restart of each. SLOW is,
+# because an operator may have to live with a slow server, and must still be able to upgrade.
+_NO_OBSTACLES = (
+    NoteKind.MEMORY,
+    NoteKind.SLOW,
+    NoteKind.STANDBY,
+    NoteKind.STUCK,
+    NoteKind.AUTHENTICATION,
+)
 # Release 0.3.0 reports notes as text without a kind, so the kind is inferred from how the text
 # begins. The empty prefix matches all other texts.
 _LAST_RELEASE = {
@@ -54,6 +75,11 @@ def notes_of_row(row: Mapping[str, Any]) -> list[ServerNote]:
     ]
 
 
+def is_obstacle(note: ServerNote) -> bool:
+    """Whether a note forbids relying on its server."""
+    return note.kind not in _NO_OBSTACLES
+
+
 def obstacles(row: Mapping[str, Any]) -> list[ServerNote]:
     """The notes in a row of SHOW SERVERS YIELD * that forbid stopping another server."""
-    return [note for note in notes_of_row(row) if note.kind not in _NO_OBSTACLES]
+    return list(filter(is_obstacle, notes_of_row(row)))

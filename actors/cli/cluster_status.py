@@ -90,6 +90,7 @@ class ClusterStatus:
     # Which writes the leader refuses: "all", "adding", "large", or "" for none.
     refused_writes: str = ""
     databases: DatabasesStatus | None = None  # None: unknown
+    slow: tuple[int, ...] = ()  # the servers whose disk, host or network is slow
 
     @property
     def summary(self) -> str:
@@ -97,7 +98,16 @@ class ClusterStatus:
         if self.leader is None:
             return self.state()
         fragile = "If a server that is up to date stops, nothing can be written."
-        return f"{self.state()} {_tolerance(self.can_lose) or fragile}"
+        return f"{self.state()} {self.tolerance() or fragile}"
+
+    def tolerance(self) -> str:
+        """Say how many servers can be stopped safely; empty if none can."""
+        if not self.can_lose:
+            return ""
+        allowed = f"You may stop {_count(self.can_lose)} now"
+        if self.slow:
+            return f"{allowed}, but writes may then have to wait for a slow one."
+        return f"{allowed}, whichever you choose."
 
     def state(self, whole: str = "the cluster") -> str:
         """Describe which server leads, and which servers are down or behind.
@@ -114,7 +124,9 @@ class ClusterStatus:
             )
         down = [server.id for server in self.servers if server.health == "down"]
         behind = [server.id for server in self.servers if (server.behind or 0) > LAG_MAX]
-        problems = ((down, "down"), (behind, "behind"))
+        hung = [server.id for server in self.servers if server.health == "hung"]
+        behind = [server for server in behind if server not in hung]
+        problems = ((down, "down"), (hung, "hung"), (self.slow, "slow"), (behind, "behind"))
         told = [f"{_named(ids)} {what}." for ids, what in problems if ids]
         if self.refused_writes:
             told.insert(0, refusal_text(self.refused_writes))
@@ -163,7 +175,8 @@ def status_of(
     )
     refused = used.get((leader, "refused_writes"), "")
     problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
-    return ClusterStatus(shown, leader, max(0, spare), problems, term, refused)
+    slow = tuple(row["id"] for row in members if _is_slow(row))
+    return ClusterStatus(shown, leader, max(0, spare), problems, term, refused, slow=slow)
 
 
 def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
@@ -202,7 +215,9 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     state = "Something needs attention." if problems else _ALL_WELL
     if leaderless:
         state = f"No server leads group {listed(leaderless)}: nothing can be written there."
-    future = _tolerance(first.can_lose) or "Stop only a server whose field may_be_stopped is true."
+    slow = tuple(sorted({server for status in groups.values() for server in status.slow}))
+    careful = "Stop only a server whose field may_be_stopped is true."
+    future = replace(first, slow=slow).tolerance() or careful
     whole["summary"] = f"There are {len(groups)} groups. {state} {future}"
     whole["groups"] = [
         {"group": number, **status.as_json(), "summary": status.state(f"group {number}")}
@@ -211,8 +226,8 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     return whole
 
 
-def _tolerance(can_lose: int) -> str:
-    return f"You may stop {_count(can_lose)} now, whichever you choose." if can_lose else ""
+def _is_slow(row: Row) -> bool:
+    return any(note.kind == NoteKind.SLOW for note in notes_of_row(row))
 
 
 def _waiting(used: Mapping[tuple[Any, Any], Any], server: int) -> int | None:

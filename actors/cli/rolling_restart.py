@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from rayft.actors.base.server_notes import joined, obstacles
+from rayft.actors.base.server_notes import ANSWERING, NoteKind, joined, notes_of_row, obstacles
 
 __all__ = ["MEMBERS", "ClusterPort", "NotHealthy", "restart_servers"]
 
@@ -71,6 +71,8 @@ def restart_servers(
     hosts = {row["id"] for row in rows if row["role"] in MEMBERS}
     if server_id is not None and server_id not in hosts:
         raise NotHealthy(f"server {server_id} is not a member. Nothing was restarted.")
+    for warning in _slow_servers(rows):
+        say(f"{warning}. Writes may be slow while another server restarts.")
     done: list[int] = []
     for host in [server_id] if server_id else sorted(hosts, key=lambda one: (one in leaders, one)):
         before = [row for row in rows if row["id"] == host and row["role"] in MEMBERS]
@@ -108,6 +110,16 @@ def _by_group(rows: Sequence[Row]) -> dict[str, list[Row]]:
     return groups
 
 
+def _slow_servers(rows: Sequence[Row]) -> list[str]:
+    return [
+        f"{group}server {row['id']}: {note.text}"
+        for group, own in _by_group(rows).items()
+        for row in own
+        for note in notes_of_row(row)
+        if note.kind == NoteKind.SLOW
+    ]
+
+
 def _problem_of_any(rows: Sequence[Row]) -> str:
     problems = ((group, _problem(own)) for group, own in _by_group(rows).items())
     return next((group + problem for group, problem in problems if problem), "")
@@ -138,7 +150,7 @@ def _problem(rows: Sequence[Row]) -> str:
         server = f"server {row['id']}"
         if row["role"] in ("removed", "waiting"):
             continue
-        if row["health"] != "up":
+        if row["health"] not in ANSWERING:
             return f"{server} is {row['health']}: bring it back first, or remove it"
         if row["role"] == "joining":
             return f"{server} is joining: wait until it votes"

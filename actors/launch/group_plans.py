@@ -33,7 +33,7 @@ def group_plans(first: ServerPlan, catalog: Catalog) -> list[ServerPlan]:
             # directory must not bootstrap a second log.
             joins=group.started or host not in group.founders,
             founders=group.founders,
-            preferred_leaders=group.servers[:1],
+            usual_leader=group.servers[0],
         )
         for group in catalog.further
         if host in group.servers

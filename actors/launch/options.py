@@ -122,6 +122,7 @@ class LaunchOptions:
     preferred_leaders: tuple[int, ...] = ()  # servers that should lead, best first
     servers: int | None = None  # the wanted number of servers on this machine
     transport: str = "sockets"  # one of TRANSPORTS
+    keep_leader: bool = False  # the leadership moves by itself only if the leader fails
 
     def validate(self) -> None:
         """Check what can be checked without a file. Raises :class:`ConfigurationError`."""
@@ -180,6 +181,7 @@ class LaunchPlan:
     preferred_leaders: tuple[int, ...] = ()  # as in LaunchOptions
     grows: bool = False  # whether the command adds its new servers to the cluster
     transport: str = "sockets"  # as in LaunchOptions
+    keep_leader: bool = False  # as in LaunchOptions
 
     def added(self, server_id: int, host: str, rpc_port: int) -> ServerPlan:
         """Plan a server that is added to the cluster while this command runs."""
@@ -377,6 +379,12 @@ _LAUNCH_FLAGS = (
         "of preference. Give the same list to every server.",
     ),
     Flag(
+        "--keep_leader",
+        is_flag=True,
+        help="Do not move the leadership to a server that is faster, nearer or preferred. A leader "
+        "that fails, or whose disk hangs, is still replaced. Give this flag to every server.",
+    ),
+    Flag(
         "--check_only",
         is_flag=True,
         help="Check flags, files, directories and ports of this host, and exit. Starts nothing.",
@@ -507,6 +515,7 @@ def plan_launch(options: LaunchOptions) -> LaunchPlan:
         options.preferred_leaders,
         grows=options.servers is not None,
         transport=options.transport,
+        keep_leader=options.keep_leader,
     )
     plan.validate()
     return plan

@@ -22,8 +22,8 @@ class ServerPlan:
     address: str = ""  # the advertised host:rpc_port; empty keeps the address that peers know
     process: int = 0  # for a gateway with several processes: which one to start
     channel_port: int = 0  # the port for other hosts; 0 if the cluster is on one machine
-    # For a server outside the first Raft group: its group's number, founding voters and preferred
-    # leaders.
+    # For a server outside the first Raft group: its group's number, founding voters and the server
+    # that leads it if the groups are balanced.
     group: int = 0
     founders: tuple[int, ...] = ()
-    preferred_leaders: tuple[int, ...] = ()
+    usual_leader: int = 0

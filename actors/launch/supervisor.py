@@ -402,7 +402,9 @@ class Supervisor:
             read_lease_ms=raft.read_lease,
             queries=self._plan.queries,
             channel_port=plan.channel_port,
-            preferred_leaders=plan.preferred_leaders or self._plan.preferred_leaders,
+            preferred_leaders=self._plan.preferred_leaders,
+            usual_leader=plan.usual_leader,
+            keeps_leader=self._plan.keep_leader,
             group=plan.group,
             transport=self._plan.transport,
         )

@@ -78,8 +78,6 @@ class CoreConfig:
     # The chunk size doubles, up to three times, whenever this many bytes were acknowledged
     # promptly.
     snapshot_doubling_bytes: int = 8 * _MIB
-    # A leader steps down if a disk write takes longer than this.
-    persist_stall_max_ms: int = 10_000
     # Ask whether an election could be won before raising the term (dissertation, 9.6).
     pre_vote: bool = True
     # After a start, request pre-votes early and often, since the whole cluster may have been down.
@@ -157,5 +155,4 @@ _POSITIVE_LIMITS = (
     "snapshot_chunk_bytes",
     "snapshot_doubling_bytes",
     "snapshot_retry_ms",
-    "persist_stall_max_ms",
 )

@@ -38,6 +38,7 @@ from rayft.actors.raft.messages import (
     Applied,
     ChangeMembership,
     Entry,
+    Fitness,
     Heartbeat,
     HeartbeatReply,
     Message,
@@ -58,6 +59,7 @@ from rayft.actors.raft.messages import (
     SnapshotSaved,
     SnapshotSkipped,
     Stalled,
+    StepDown,
     Tick,
     TimeoutNow,
     TransferLeadership,
@@ -172,7 +174,7 @@ class RaftCore:
         hard_state = state.hard_state if changed else state.persistence.issued
         sequence = 0
         if writes or (state.after_persist and state.persistence.busy):
-            sequence = state.persistence.issue(log.written_index, hard_state, state.now_ms)
+            sequence = state.persistence.issue(log.written_index, hard_state)
         elif state.after_persist:
             # The state that these messages rely on is already durable.
             state.outbox += state.after_persist
@@ -388,6 +390,10 @@ def _handle_applied(state: State, message: Applied) -> None:
     state.note_removal()
 
 
+def _handle_fitness(state: State, message: Fitness) -> None:
+    state.fitness = message
+
+
 def _handle_peer_down(state: State, message: PeerDown) -> None:
     if state.leadership is not None:
         leader.handle_unreachable(state, message.peer)
@@ -417,6 +423,8 @@ _LOCAL_HANDLERS: dict[type, _Handler] = {
     Propose: leader.handle_propose,
     ChangeMembership: membership_changes.handle_change,
     TransferLeadership: handover.handle_transfer,
+    StepDown: handover.handle_step_down,
+    Fitness: _handle_fitness,
     ReadIndex: leader.handle_read_index,
     Persisted: _handle_persisted,
     Applied: _handle_applied,

@@ -50,6 +50,8 @@ def _may_campaign(state: State) -> bool:
     log = state.log
     if not state.config.campaign or (log.last_term, log.last_index) < state.floor:
         return False
+    if state.id in state.fitness.hung:  # it could not store its own vote
+        return False
     index, membership = log.configuration
     if state.id in membership.voters:
         return True
@@ -67,13 +69,14 @@ def _should_stand_back(state: State) -> bool:
 
     A server does that at most once after each loss of a leader.
 
-    Two kinds of servers are poor candidates. One with many unapplied entries, as after a restart,
-    could serve no client until it has applied them. A witness can never serve clients. It must lead
-    only if it has entries that the others lack, which their pre-vote requests reveal.
+    Three kinds of servers are poor candidates. One with many unapplied entries, as after a restart,
+    could serve no client until it has applied them. An ailing one would soon have to hand over. A
+    witness can never serve clients. It must lead only if it has entries that the others lack, which
+    their pre-vote requests reveal.
     """
     log = state.log
     is_busy = log.commit_index - log.applied_index > UNAPPLIED_MAX
-    if state.has_stood_back or not (is_busy or state.is_witness):
+    if state.has_stood_back or not (is_busy or state.fitness.is_ailing or state.is_witness):
         return False
     state.has_stood_back = True
     return len(state.other_voters) > 0

@@ -6,6 +6,8 @@ marked as a transfer, so voters disregard their leases, and the old leader steps
 higher term. If the transfer does not complete within an election time-out, the leader goes on as
 before; a delayed TimeoutNow is ignored if the receiver's log has grown since.
 
+The core does not decide who should lead. The server ranks the possible successors (``Fitness``).
+
 A witness has no state to serve from. It leads only when the others lack entries that it has, and
 hands over to the first follower that has caught up (``relinquish``). It takes no proposals, so it
 needs no time-out for that.
@@ -17,12 +19,20 @@ its successor, and at the end of the time-out in any case.
 from __future__ import annotations
 
 from rayft.actors.raft import lease
-from rayft.actors.raft.messages import TimeoutNow, TransferLeadership
+from rayft.actors.raft.messages import StepDown, TimeoutNow, TransferLeadership
 from rayft.actors.raft.progress import Progress
 from rayft.actors.raft.ready import ProgressState, ProposalRefused, RefusalReason
 from rayft.actors.raft.state import Handover, Leadership, State
 
-__all__ = ["expire", "handle_transfer", "leave", "proceed", "relinquish", "repeat"]
+__all__ = [
+    "expire",
+    "handle_step_down",
+    "handle_transfer",
+    "leave",
+    "proceed",
+    "relinquish",
+    "repeat",
+]
 
 
 def handle_transfer(state: State, message: TransferLeadership) -> None:
@@ -34,8 +44,8 @@ def handle_transfer(state: State, message: TransferLeadership) -> None:
     if leadership.handover is not None:
         _refuse(state, message.token, RefusalReason.TRANSFERRING)
         return
-    target = message.target or _best_successor(state, leadership)
-    if target == 0:
+    target = message.target or _successor(state, leadership, message.among)
+    if target == 0 or target in state.fitness.hung:
         _refuse(state, message.token, RefusalReason.NOT_CAUGHT_UP)
     elif target not in state.other_voters:
         _refuse(state, message.token, RefusalReason.UNKNOWN_MEMBER)
@@ -45,9 +55,15 @@ def handle_transfer(state: State, message: TransferLeadership) -> None:
         leadership.handover = _handover(state, target, message.token)
 
 
+def handle_step_down(state: State, message: StepDown) -> None:
+    """Stop leading, so that the others elect a leader after their time-out."""
+    if state.leadership is not None:
+        state.become_follower(state.term, 0)
+
+
 def leave(state: State, leadership: Leadership) -> None:
     """Hand leadership to the best voter and step down, as this leader is no longer a voter."""
-    target = _best_successor(state, leadership)
+    target = _successor(state, leadership)
     if target:
         leadership.handover = _handover(state, target, None)
     else:
@@ -62,18 +78,25 @@ def _refuse(state: State, token: int, reason: RefusalReason) -> None:
     state.refused.append(ProposalRefused(token, reason))
 
 
-def _best_successor(state: State, leadership: Leadership) -> int:
-    """The most up-to-date voter that was heard recently and could lead; 0 if there is none."""
+def _successor(state: State, leadership: Leadership, among: tuple[int, ...] = ()) -> int:
+    """The first of ``Fitness.successors`` that could take over now; 0 if no voter could.
+
+    Voters that the server has not ranked yet come last, the most up-to-date one first.
+    """
+    ranked = state.fitness.successors
+
+    def place(voter: int) -> tuple[int, int, int]:
+        rank = ranked.index(voter) if voter in ranked else len(ranked)
+        return rank, -leadership.progress[voter].match_index, voter
+
     candidates = [
-        leadership.progress[voter]
+        voter
         for voter in state.other_voters
         if voter not in state.membership.witnesses
+        and (not among or voter in among)
         and _may_succeed(state, leadership.progress[voter])
     ]
-    best = max(
-        candidates, key=lambda progress: (progress.match_index, -progress.peer), default=None
-    )
-    return best.peer if best is not None else 0
+    return min(candidates, key=place, default=0)
 
 
 def _may_succeed(state: State, progress: Progress) -> bool:
@@ -81,6 +104,7 @@ def _may_succeed(state: State, progress: Progress) -> bool:
     return (
         progress.state is ProgressState.REPLICATE
         and silent_ms <= state.config.election_timeout_min_ms
+        and progress.peer not in state.fitness.hung
     )
 
 
@@ -91,7 +115,7 @@ def relinquish(state: State, leadership: Leadership) -> None:
     """
     if not state.is_witness:
         return
-    target, last_index = _best_successor(state, leadership), state.log.last_index
+    target, last_index = _successor(state, leadership), state.log.last_index
     if target and leadership.progress[target].match_index == last_index:
         state.outbox.append(TimeoutNow(state.term, state.id, target, last_index))
 

@@ -95,13 +95,12 @@ def quorum_contact_ms(state: State) -> int:
 
 
 def tick(state: State, leadership: Leadership) -> None:
-    """Step down if cut off or stalled; send heartbeats and lost snapshot chunks when due."""
+    """Step down if cut off; send heartbeats and lost snapshot chunks when due."""
     config, now_ms = state.config, state.now_ms
     cut_off = config.check_quorum and (
         now_ms - quorum_contact_ms(state) > config.election_timeout_max_ms
     )
-    stalled_ms = now_ms - state.persistence.oldest_ms(now_ms)
-    if cut_off or (state.other_voters and stalled_ms > config.persist_stall_max_ms):
+    if cut_off:
         state.become_follower(state.term, 0)
         return
     handover.expire(state, leadership)

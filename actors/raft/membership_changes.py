@@ -201,12 +201,18 @@ def _promoted(
 
 
 def is_live(state: State, leadership: Leadership, server_id: int) -> bool:
-    """Whether a member is the leader itself, or has answered recently and is not being probed."""
+    """Whether a member is not hung, and is the leader or answers without being probed."""
+    if server_id in state.fitness.hung:
+        return False
     if server_id == state.id:
         return True
     progress = leadership.progress[server_id]
     silent = progress.is_silent(state.now_ms, state.config)
     return progress.state is not ProgressState.PROBE and not silent
+
+
+def _is_lost(state: State, progress: Progress) -> bool:
+    return progress.is_silent(state.now_ms, state.config) or progress.peer in state.fitness.hung
 
 
 def _has_caught_up(state: State, progress: Progress) -> bool:
@@ -217,7 +223,7 @@ def _has_caught_up(state: State, progress: Progress) -> bool:
     log, config, match = state.log, state.config, progress.match_index
     return (
         progress.state is ProgressState.REPLICATE
-        and not progress.is_silent(state.now_ms, state.config)
+        and not _is_lost(state, progress)
         and log.last_index - match <= config.caught_up_entries_max
         and log.bytes_between(match, log.last_index) <= config.inflight_bytes_max
     )
@@ -292,8 +298,8 @@ def _errand(
     """The next membership step for one member, if any, or the reason why it must wait.
 
     Normally the new server is promoted before the old one is removed, so that no vote is missing in
-    between. A dead server is removed first, so that the voters never include both it and a newcomer
-    that may fail as well.
+    between. A dead or hung server is removed first, so that the voters never include both it and a
+    newcomer that may fail as well.
     """
     replaced = state.membership.get(member.replaces) if member.replaces else None
     if member.role is MemberRole.VOTER:
@@ -304,7 +310,7 @@ def _errand(
         replaced is not None
         and replaced.role is MemberRole.VOTER
         and replaced.server_id != state.id
-        and leadership.progress[replaced.server_id].is_silent(state.now_ms, state.config)
+        and _is_lost(state, leadership.progress[replaced.server_id])
         and _has_caught_up(state, leadership.progress[member.server_id])
     ):
         return _removed(state, leadership, replaced)

@@ -28,6 +28,7 @@ __all__ = [
     "ChangeMembership",
     "Entry",
     "EntryKind",
+    "Fitness",
     "Heartbeat",
     "HeartbeatReply",
     "LocalMessage",
@@ -53,6 +54,7 @@ __all__ = [
     "SnapshotSaved",
     "SnapshotSkipped",
     "Stalled",
+    "StepDown",
     "Tick",
     "TimeoutNow",
     "TransferLeadership",
@@ -324,7 +326,7 @@ class ChangeMembership:
 
 @dataclass(frozen=True, slots=True)
 class TransferLeadership:
-    """Transfer leadership to ``target``, or with 0 to the most up-to-date voter.
+    """Transfer leadership to ``target``, or with 0 to the best voter (``Fitness``).
 
     Success shows in ``Ready.soft_state``, as a new leader. ``Ready.refused`` reports a transfer
     that could not start, or that timed out (NOT_CAUGHT_UP). This server then remains the leader.
@@ -332,6 +334,24 @@ class TransferLeadership:
 
     token: int
     target: int = 0
+    among: tuple[int, ...] = ()  # if given, the best voter must be one of these
+
+
+@dataclass(frozen=True, slots=True)
+class StepDown:
+    """Give up the leadership without naming a successor."""
+
+
+@dataclass(frozen=True, slots=True)
+class Fitness:
+    """The server's verdict on the members, which holds until the next one.
+
+    The core measures no health itself. A wrong verdict may cost availability, but never safety.
+    """
+
+    successors: tuple[int, ...] = ()  # who should take over from this leader, the best first
+    hung: frozenset[int] = frozenset()  # the members that answer, but store nothing
+    is_ailing: bool = False  # this server is hung or slow, so others should win an election
 
 
 @dataclass(frozen=True, slots=True)
@@ -490,6 +510,8 @@ LocalMessage: TypeAlias = (
     | PeerDown
     | PeerBusy
     | Stalled
+    | Fitness
+    | StepDown
     | Unreachable
 )
 

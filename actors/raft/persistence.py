@@ -15,15 +15,12 @@ __all__ = ["Persistence"]
 
 
 class _PendingWrite:
-    __slots__ = ("hard_state", "issued_ms", "last_index", "sequence")
+    __slots__ = ("hard_state", "last_index", "sequence")
 
-    def __init__(
-        self, sequence: int, last_index: int, hard_state: HardState, issued_ms: int
-    ) -> None:
+    def __init__(self, sequence: int, last_index: int, hard_state: HardState) -> None:
         self.sequence = sequence
         self.last_index = last_index
         self.hard_state = hard_state
-        self.issued_ms = issued_ms
 
 
 class Persistence:
@@ -43,11 +40,11 @@ class Persistence:
         """Whether a write is under way."""
         return bool(self._writes)
 
-    def issue(self, last_index: int, hard_state: HardState, now_ms: int) -> int:
+    def issue(self, last_index: int, hard_state: HardState) -> int:
         """Record a write that leaves the stored log at ``last_index``; return its sequence."""
         self.sequence += 1
         self.issued = hard_state
-        self._writes.append(_PendingWrite(self.sequence, last_index, hard_state, now_ms))
+        self._writes.append(_PendingWrite(self.sequence, last_index, hard_state))
         return self.sequence
 
     def complete(self, sequence: int) -> int:
@@ -67,12 +64,3 @@ class Persistence:
         """Lower the last index of pending writes, after the log was truncated at ``index``."""
         for write in self._writes:
             write.last_index = min(write.last_index, index - 1)
-
-    def postpone(self, lost_ms: int, now_ms: int) -> None:
-        """Shift the start times of pending writes forward, but not beyond ``now_ms``."""
-        for write in self._writes:
-            write.issued_ms = min(write.issued_ms + lost_ms, now_ms)
-
-    def oldest_ms(self, now_ms: int) -> int:
-        """When the oldest write under way was issued; ``now_ms`` if there is none."""
-        return self._writes[0].issued_ms if self._writes else now_ms

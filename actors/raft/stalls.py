@@ -6,7 +6,7 @@ silent, too. Neither is a reason for an election:
 * **Its host vouches for it** (``PeerBusy``). Followers then go on waiting for their leader, and a
   leader goes on counting its follower for CheckQuorum. Whoever vouches must stop after a bounded
   time, and must not do it for a server that is dead or stopped (``gateway/cluster/vouching.py``).
-* **It does not count the time that it lost** (``Stalled``) against others, or against its disk.
+* **It does not count the time that it lost** (``Stalled``) against others.
 
 Both mechanisms only postpone timeouts, and Raft's safety does not depend on timeouts. Neither
 confirms a read, and neither extends a lease: a leader that was stalled may have been replaced
@@ -36,7 +36,6 @@ def handle_peer_busy(state: State, message: PeerBusy) -> None:
 def handle_stalled(state: State, message: Stalled) -> None:
     """Extend the timeouts for peers by the time for which this server was stalled."""
     lost_ms, now_ms = message.lost_ms, state.now_ms
-    state.persistence.postpone(lost_ms, now_ms)
     if state.leadership is None:
         state.election_deadline_ms += lost_ms
         state.leader_heard_ms = min(state.leader_heard_ms + lost_ms, now_ms)

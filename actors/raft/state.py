@@ -10,7 +10,7 @@ from __future__ import annotations
 from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.log import Configuration, RaftLog
 from rayft.actors.raft.membership import Membership
-from rayft.actors.raft.messages import PeerMessage, SnapshotChunk
+from rayft.actors.raft.messages import Fitness, PeerMessage, SnapshotChunk
 from rayft.actors.raft.persistence import Persistence
 from rayft.actors.raft.progress import Progress
 from rayft.actors.raft.reads import ReadQueue
@@ -118,6 +118,7 @@ class State:
         "context_counter",
         "dropped",
         "election_deadline_ms",
+        "fitness",
         "floor",
         "has_stood_back",
         "hurried_campaigns",
@@ -159,6 +160,7 @@ class State:
         self.id = config.server_id
         self.log = RaftLog(restored, Membership.of_voters(config.voters))
         self.floor = restored.floor
+        self.fitness = Fitness()
         self.membership_given = self.log.membership
         self.removed = False
         self._applied_configuration: Configuration | None = None

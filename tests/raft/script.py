@@ -45,6 +45,7 @@ from rayft.actors.raft.messages import (
     ReadIndex,
     RemoveMember,
     SetRole,
+    StepDown,
     TransferLeadership,
     Unreachable,
 )
@@ -56,7 +57,6 @@ _DEFAULTS: dict[str, Any] = {
     "heartbeat_interval_ms": 50,
     "snapshot_chunk_bytes": 40,
     "snapshot_retry_ms": 100,
-    "persist_stall_max_ms": 300,
 }
 _SETTINGS = {setting.name: setting for setting in fields(CoreConfig)}
 
@@ -371,6 +371,11 @@ def _transfer(script: Script, arguments: Arguments) -> None:
     script.local(server_id, event, TransferLeadership(token, target))
 
 
+def _step_down(script: Script, arguments: Arguments) -> None:
+    """step-down LEADER: give up the leadership without a successor"""
+    script.local(arguments.id(), f"{arguments.id()} is told to step down", StepDown())
+
+
 def _news(kind: type[PeerDown | PeerReset | Unreachable], phrase: str) -> Handler:
     def handle(script: Script, arguments: Arguments) -> None:
         peer = arguments.id(1)
@@ -539,6 +544,7 @@ COMMANDS: dict[str, Handler] = {
     "stabilize": _stabilize,
     "stall": _stall,
     "status": _status,
+    "step-down": _step_down,
     "tick": _tick,
     "transfer": _transfer,
     "unreachable": _news(Unreachable, "cannot be reached"),

@@ -323,16 +323,6 @@ def test_a_candidate_asks_no_learner_and_counts_none() -> None:
     assert role(core) is Role.PRE_CANDIDATE
 
 
-def test_a_single_voter_with_a_learner_does_not_step_down_when_its_disk_stalls() -> None:
-    core = leader(voters=(1,), persist_stall_max_ms=100)
-    assert change(core, AddMember(2, L)) is None
-    core.step(command())
-    readies(core)
-    step_at = core.deadline_ms + 500
-    core.step(Tick(step_at))
-    assert core.role is Role.LEADER
-
-
 # Joining
 
 

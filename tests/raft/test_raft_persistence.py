@@ -178,17 +178,6 @@ def test_many_acknowledgements_of_one_batch_are_one_message() -> None:
     assert ready.messages_after_persist == (AppendReply(1, 1, 2, True, 5, 0, 0),)
 
 
-def test_a_leader_whose_disk_stalls_steps_down() -> None:
-    core = leader(persist_stall_max_ms=300, check_quorum=False)
-    core.step(command())
-    readies(core)
-    for now_ms in range(core.deadline_ms, core.deadline_ms + 300, 10):
-        core.step(Tick(now_ms))
-    assert role(core) is Role.LEADER
-    core.step(Tick(core.deadline_ms + 20))
-    assert role(core) is Role.FOLLOWER
-
-
 def test_hard_state_is_handed_out_once_for_each_change() -> None:
     core = make()
     done = candidate(core)

@@ -19,6 +19,7 @@ from neo4j.time import DateTime
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.errors import DiskFailure, Diverged, Restart
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.codec import encode_replies
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendNote
 from rayft.actors.database.rpc.pulse import Beat
@@ -113,6 +114,9 @@ class _Links:
 
     def tell_readers(self, term: int, readers: tuple[int, ...]) -> None:
         self._tell(lambda gateway: gateway.announce_readers(term, readers))
+
+    def tell_health(self, health: GroupHealth) -> None:
+        self._tell(lambda gateway: gateway.soon(gateway.router.view.on_health, health))
 
     def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
         self._tell(lambda gateway: gateway.announce(server_id, term, leader, role))
@@ -220,6 +224,9 @@ class Process:
             randomness=random,
             new_cluster_id=lambda: f"{random.getrandbits(128):032x}",
             tell_readers=self.links.tell_readers,
+            tell_health=self.links.tell_health,
+            thresholds=swarm.thresholds,
+            probes_disk=True,
             removed=self._removed,
             dismiss=self._dismiss,
             write_pulse=self._write_pulse,
@@ -234,7 +241,6 @@ class Process:
                 "inflight_bytes_max": max(65_536, swarm.append_bytes_max),
                 "snapshot_chunk_bytes": swarm.snapshot_chunk_bytes,
                 "snapshot_retry_ms": 2 * swarm.election_timeout_min_ms,
-                "persist_stall_max_ms": 4 * swarm.election_timeout_max_ms,
             },
         )
 

@@ -9,6 +9,8 @@ from __future__ import annotations
 from dataclasses import asdict, dataclass, replace
 from random import Random
 
+from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
+
 __all__ = ["FAULTS", "Swarm"]
 
 # Kinds of faults that are events, and how likely a run has them.
@@ -123,6 +125,11 @@ class Swarm:
     round_trip_us: int = 0
     link_bytes_per_second: int = 0  # 0: no limit
     link_queue_us: int = 0
+
+    @property
+    def thresholds(self) -> Thresholds:
+        """The product's, in proportion to its default election time-out of a second."""
+        return THRESHOLDS.scaled(self.election_timeout_max_ms / 1_000)
 
     @classmethod
     def draw(cls, random: Random) -> Swarm:

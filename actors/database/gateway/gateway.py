@@ -22,6 +22,8 @@ from ray.exceptions import ActorUnavailableError
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
+from msgspec import msgpack
+
 from rayft.actors.base import formats, limits
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.clock import server_clock
@@ -55,6 +57,7 @@ from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail, o
 from rayft.actors.database.gateway.security.handle_access import (
     HandleListener,
 )
+from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.codec import decode_replies
 from rayft.actors.database.rpc.introduction import Introduction
@@ -265,6 +268,10 @@ class Gateway:
     def announce_unheard(self, term: int, members: tuple[int, ...], group: int = 0) -> None:
         """Record the members that do not answer the leader, as it has announced them."""
         self._router.in_group(group).view.on_unheard(term, members)
+
+    def announce_health(self, data: bytes, group: int = 0) -> None:
+        """Record the leader's verdict on the members."""
+        self._router.in_group(group).view.on_health(msgpack.decode(data, type=GroupHealth))
 
     def entry(self, ray_host: str) -> Entry:
         """The address and secret with which Python handles in the Ray cluster connect.

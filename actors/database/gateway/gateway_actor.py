@@ -161,6 +161,11 @@ class GatewayActor:
         """Queue the leader's announcement of the members that do not answer it."""
         self._loop.call_soon_threadsafe(self._gateway.announce_unheard, term, members, group)
 
+    @ray.method(concurrency_group="server", num_returns=0)
+    def announce_health(self, data: bytes, group: int = 0) -> None:
+        """Queue the leader's verdict on the members, an encoded ``GroupHealth``."""
+        self._loop.call_soon_threadsafe(self._gateway.announce_health, data, group)
+
     @ray.method(concurrency_group="handle")
     def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
         """Answer a request of the first release's Python handle (``FirstHandleEndpoint``)."""

@@ -55,6 +55,7 @@ METHODS = frozenset(
         "status",
         "submit",  # a server's method
         "announce",
+        "announce_health",
         "announce_readers",
         "announce_unheard",  # a gateway's method
         "clients",

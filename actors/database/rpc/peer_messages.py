@@ -15,6 +15,7 @@ identifies its type::
     0xDA empty entry   index u64
     0xDB repair        MessagePack (``repair_messages.py``)
     0xDC views wanted  of each view: database i64, index u64
+    0xDD health        MessagePack (``health/figures.py``)
     0xDF parts         MessagePack (``part_notes.py``)
 
 Like all messages between servers, notes may be lost, duplicated or delayed, so requests are
@@ -25,9 +26,11 @@ from __future__ import annotations
 
 import struct
 from dataclasses import dataclass
+from typing import Any
 
 from msgspec import DecodeError, msgpack
 
+from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
 
@@ -52,8 +55,12 @@ __all__ = [
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
-_REPAIR_DECODER: msgpack.Decoder[RepairNote] = msgpack.Decoder(RepairNote)
-_PARTS, _PARTS_DECODER = 0xDF, msgpack.Decoder(PartNote)
+_HEALTH, _PARTS = 0xDD, 0xDF
+_PACKED_DECODERS: dict[int, msgpack.Decoder[Any]] = {
+    _REPAIR: msgpack.Decoder(RepairNote),
+    _HEALTH: msgpack.Decoder(HealthNote),
+    _PARTS: msgpack.Decoder(PartNote),
+}
 _DIGEST_FORM = struct.Struct("<BQ16s")
 _WANTED_FORM = struct.Struct("<BQQQQ")
 _CHUNK_FORM = struct.Struct("<BQQQQ")
@@ -183,6 +190,7 @@ Note = (
     | ViewsWanted
     | RepairNote
     | PartNote
+    | HealthNote
 )
 
 
@@ -210,6 +218,8 @@ def encode_note(note: Note) -> bytes:
             return head + note.data
         case PartNote():
             return bytes((_PARTS,)) + msgpack.encode(note)
+        case Probe() | ProbeReply():
+            return bytes((_HEALTH,)) + msgpack.encode(note)
         case DiskRoom():
             return _DISK_FORM.pack(_DISK, note.free_bytes)
         case MemoryRoom():
@@ -260,10 +270,9 @@ def decode_note(data: bytes) -> Note:
             return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
         if data[0] == _VIEWS:
             return ViewsWanted(tuple(_VIEW_FORM.iter_unpack(data[1:])))
-        if data[0] == _REPAIR:
-            return _REPAIR_DECODER.decode(data[1:])
-        if data[0] == _PARTS:
-            return _PARTS_DECODER.decode(data[1:])
+        if data[0] in _PACKED_DECODERS:
+            note: Note = _PACKED_DECODERS[data[0]].decode(data[1:])
+            return note
     except (struct.error, IndexError, DecodeError) as error:
         raise ValueError(f"a message from another server is damaged: {error}") from error
     raise ValueError("a message from another server is damaged or comes from a newer version")

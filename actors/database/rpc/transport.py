@@ -17,13 +17,16 @@ import threading
 import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
+from contextlib import suppress
 from typing import Any
 
 import ray
+from msgspec import msgpack
 from ray.exceptions import ActorUnavailableError, RayError
 
 from rayft.actors.base import formats
 from rayft.actors.base.logs import log
+from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.codec import encode_replies
@@ -242,6 +245,14 @@ class Transport:
                 known.handle.announce_unheard.remote(term, members, *self._group)
             except RayError:
                 continue
+
+    def announce_health(self, health: GroupHealth) -> None:
+        """Tell the leader's verdict to all gateways that understand it."""
+        data = msgpack.encode(health)
+        for known in list(self._gateways.values()):
+            if known.format >= formats.HEALTH_FIGURES:
+                with suppress(RayError):
+                    known.handle.announce_health.remote(data, *self._group)
 
     def refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
         """Tell a server why it must not take part; see ``ServerActor.refused``."""

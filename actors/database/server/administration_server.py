@@ -36,8 +36,8 @@ from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
 from rayft.actors.database.server.administration_table import PeerRecord, refusal_text, server_rows
-from rayft.actors.database.server.preferred_leader import PreferredLeader
-from rayft.actors.database.state_machine.events import FIRST_TOKEN, NOBODYS_TOKEN
+from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
+from rayft.actors.database.state_machine.events import FIRST_TOKEN
 from rayft.actors.database.statements.administration import parse_server_action
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.membership import MemberRole, Membership
@@ -177,7 +177,7 @@ class Administrator:
         silent_ms: the time without an answer after which a server counts as down.
         unhealthy: returns the servers' health problems, by id.
         has_users: returns whether the cluster has users, so that clients should have to log on.
-        preferred: chooses the preferred leader.
+        health: judges the servers, and moves the leadership.
         send: sends a note to another server.
     """
 
@@ -191,7 +191,7 @@ class Administrator:
         silent_ms: int = 1000,
         unhealthy: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict,
         has_users: Callable[[], bool] = bool,
-        preferred: PreferredLeader | None = None,
+        health: HealthMonitor | None = None,
         send: Callable[[int, Note], None] = lambda peer, note: None,
     ) -> None:
         self._send = send
@@ -200,7 +200,7 @@ class Administrator:
         self._silent_ms = silent_ms
         self._unhealthy = unhealthy
         self._has_users = has_users
-        self._preferred = preferred or PreferredLeader((), silent_ms, bool)
+        self.health = health or HealthMonitor(core, MonitorSettings(), MonitorPorts())
         me = PeerRecord(place, alive=True, incarnation=incarnation, version=installed_version())
         self.met: dict[int, PeerRecord] = {core.server_id: me}
         self.refusal = ""  # if set, the reason why all changes to servers are refused
@@ -237,7 +237,7 @@ class Administrator:
             if isinstance(event, PeerMet):
                 known.place, known.alive, known.note = event.place, True, ""
                 known.incarnation, known.version = event.incarnation, event.version
-                known.witness = event.witness
+                known.witness, known.format = event.witness, event.format
                 known.connected = None if known.connected is None else {}
                 self._note_at = 0.0
             elif isinstance(event, GatewayMet):
@@ -301,6 +301,7 @@ class Administrator:
         self._core.step(ChangeMembership(self._keep(pending), change))
 
     def _transfer(self, pending: _Pending, target: int) -> None:
+        self.health.note_choice(target)
         if target == self._core.server_id:
             self._done(pending)
             return
@@ -413,12 +414,11 @@ class Administrator:
         self._now = now
         for token, pending in list(self._pending.items()):
             self._advance(token, pending)
+        self.health.turn(round(now * 1000), self.met)
         if self._core.role is Role.LEADER:
             self._note_places()
             self._note_learners()
-            self._transfer_to_preferred()
         else:
-            self._preferred.forget()
             self.wanted.clear()
             self._notes.clear()
             self._caught_up.clear()
@@ -468,13 +468,6 @@ class Administrator:
         return index <= self._core.commit_index and (
             index < log_.first_index or log_.term_at(index) == pending.term
         )
-
-    def _transfer_to_preferred(self) -> None:
-        """Transfer the leadership to the operator's preferred server, when that is possible."""
-        server = self._preferred.successor(self._core, self.met, self._unhealthy, self._now)
-        if server:
-            log.info("transferring the leadership to the preferred server", server=server)
-            self._core.step(TransferLeadership(NOBODYS_TOKEN, server))
 
     # ----------------------------------------------------------------- recording members
 
@@ -561,6 +554,7 @@ class Administrator:
                 self._silent_ms,
                 now_ms,
                 self._unhealthy(),
+                self.health.verdict,
                 has_users=self._has_users(),
                 with_notes=pending.request.with_notes,
             )
@@ -571,7 +565,9 @@ class Administrator:
         self._answer(pending.gateway, pending.request, Status.DONE, body=body)
 
     def _refuse(self, pending: _Pending, reason: RefusalReason | None) -> None:
-        code, message = refusal_text(pending.statement, reason, self._core, self.met)
+        code, message = refusal_text(
+            pending.statement, reason, self._core, self.met, self.health.verdict
+        )
         self._fail(pending.gateway, pending.request, message, code)
         if isinstance(pending.statement, AddServer | ReplaceServer):
             self.wanted.pop(pending.statement.server_id, None)

@@ -9,8 +9,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
+from rayft.actors.database.health.verdict import Ailment
 from rayft.actors.database.statements.administration import SERVER_COLUMNS
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.election import UNAPPLIED_MAX
@@ -54,6 +56,7 @@ class PeerRecord:
     connected: Mapping[int, int] | None = None
     unapplied: int = 0  # the number of committed entries that the peer reports as unapplied
     witness: bool = False  # the server keeps the log and no graph
+    format: int = formats.OLDEST_PEER  # the newest one that it reads
 
 
 def server_rows(
@@ -62,14 +65,16 @@ def server_rows(
     silent_ms: int,
     now_ms: int,
     unhealthy: Mapping[int, Sequence[ServerNote]],
+    verdict: Mapping[int, Ailment],
     *,
     has_users: bool,
     with_notes: bool,
 ) -> tuple[list[str], list[list[Any]]]:
     """The columns and rows of SHOW SERVERS: the members by id, then running non-members.
 
-    ``unhealthy`` has the servers' health problems by id. ``has_users`` says whether clients should
-    have to log on. ``with_notes`` adds the column ``notes``, which has the kind of each note.
+    ``unhealthy`` has the problems that the servers have reported, and ``verdict`` those that were
+    measured. ``has_users`` says whether clients should have to log on. ``with_notes`` adds the
+    column ``notes``, which has the kind of each note.
     """
     membership, status = core.membership, core.status()
     progress = {p.peer: p for p in status.progress}
@@ -90,6 +95,9 @@ def server_rows(
         if member.server_id in up and known.unapplied > UNAPPLIED_MAX:
             texts.append("is applying its log and could not lead yet")
         notes = [*unhealthy.get(member.server_id, ()), *_problems(*texts)]
+        if ailment := verdict.get(member.server_id):
+            notes.insert(0, ailment.note)
+            numbers[0] = "hung" if ailment.is_hung and numbers[0] == "up" else numbers[0]
         if has_users and known.open:
             notes.append(_OPEN)
         rows.append(
@@ -194,13 +202,17 @@ def refusal_text(
     reason: RefusalReason | None,
     core: RaftCore,
     met: Mapping[int, PeerRecord],
+    verdict: Mapping[int, Ailment],
 ) -> tuple[str, str]:
     """The status code and message for a refused statement about servers.
 
     A ``reason`` of None means that the server to be added did not start in time.
     """
     code = codes.DATABASE_UNAVAILABLE if reason in _PASSING else codes.STATEMENT_ARGUMENT_ERROR
-    return code, _refusal(statement, reason, core, met) + _NOTHING
+    texts = [_refusal(statement, reason, core, met)]
+    if reason in _PASSING:
+        texts += [f"Server {server}: {one.text}." for server, one in verdict.items() if one.is_hung]
+    return code, " ".join(texts) + _NOTHING
 
 
 _PASSING = (

@@ -26,6 +26,8 @@ from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.health.announcement import GroupHealth
+from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
 from rayft.actors.database.parts.assembly import server_exchange
 from rayft.actors.database.parts.exchange import Exchange
 from rayft.actors.database.parts.relay import Relay
@@ -42,8 +44,8 @@ from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import Administrator, GatewayGone
 from rayft.actors.database.server.dispatch import Dispatcher
 from rayft.actors.database.server.event_loop import RaftServer
+from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
-from rayft.actors.database.server.preferred_leader import PreferredLeader
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
 from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.upkeep import Upkeep
@@ -65,6 +67,7 @@ from rayft.actors.database.state_machine.without_graph.witness import WitnessMac
 from rayft.actors.database.storage.damage import DamageError, Keeper
 from rayft.actors.database.storage.data_directory import ServerIdentity
 from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.disk_probe import DiskProbe
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.database.storage.wal_reader import Recovered, StoredLog
@@ -127,6 +130,10 @@ class ServerEnvironment(Runtime):
     spawn: Callable[[str, Callable[[], None]], None] = start_thread
     tell_readers: Callable[[int, tuple[int, ...]], None] = lambda term, readers: None
     tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
+    tell_health: Callable[[GroupHealth], None] = lambda health: None  # a leader's verdict
+    thresholds: Thresholds = THRESHOLDS
+    probes_disk: bool = False  # whether an idle disk is given a byte to sync now and then
+    written_bytes: Callable[[], int] = int  # to the data directory, since the start
     removed: Callable[[], None] = lambda: None
     dismiss: Callable[[int], None] = lambda peer: None
     pause: Callable[[float], None] = lambda _: None  # throttles snapshots and digests
@@ -426,7 +433,12 @@ class Assembly(Keeper):
         self.upkeep: Upkeep = self.machine_thread.upkeep
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
-        self.log_thread = LogThread(self.wal, self.snapshots, mailbox, self.machine_thread.install)
+        self.health = self._new_monitor()
+        install, disk = self.machine_thread.install, self.directory.disk
+        probe = DiskProbe(disk) if around.probes_disk else None
+        self.log_thread = LogThread(
+            self.wal, self.snapshots, mailbox, install, self.health.disk, probe
+        )
         has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
         launcher, reply = around.reader_launcher if has_files else None, self._links.reply
         self.fleet = Fleet(
@@ -434,6 +446,26 @@ class Assembly(Keeper):
         )
         self._build_loop(self.directory.identity, unarchived)
         self.dispatcher = Dispatcher(self.machine, inform, self.fleet)
+
+    def _new_monitor(self) -> HealthMonitor:
+        settings, around = self.settings, self._around
+        wishes = MonitorSettings(
+            preferred=settings.preferred_leaders,
+            usual_leader=settings.usual_leader,
+            keeps_leader=settings.keeps_leader,
+            silent_ms=settings.election_timeout_max_ms,
+            newest_format=settings.newest_format,
+            thresholds=around.thresholds,
+        )
+        ports = MonitorPorts(
+            clock=around.clock,
+            written_bytes=around.written_bytes,
+            send=lambda peer, note: self.post(SendNote(peer, note)),
+            probe_disk=lambda: self.log_thread.probe(),
+            notes=self.machine.reported_problems,
+            is_busy=lambda: bool(self.executor.transactions.oldest_write_versions()),
+        )
+        return HealthMonitor(self.core, wishes, ports)
 
     def _build_parts(self) -> tuple[Exchange, Relay]:
         has_graph = self.case is None and not self.is_witness
@@ -492,11 +524,7 @@ class Assembly(Keeper):
             unhealthy=lambda: self.machine.unhealthy(),
             has_users=lambda: len(self.replica.users) > 0,
             send=lambda peer, note: self.post(SendNote(peer, note)),
-            preferred=PreferredLeader(
-                settings.preferred_leaders,
-                settings.election_timeout_max_ms,
-                busy=lambda: bool(self.executor.transactions.oldest_write_versions()),
-            ),
+            health=self.health,
         )
         self.server = RaftServer(
             self.core,
@@ -618,7 +646,7 @@ class Assembly(Keeper):
         # Refuse the reads that wait behind a large log entry. Sweeps do that too, but this method
         # runs with every heartbeat, which is far more often.
         self.machine.reading.shed()
-        deadline_ms = self.core.deadline_ms
+        deadline_ms = min(self.core.deadline_ms, self.health.due_ms)
         self.mailbox.tick_at = (stalls.end_turn(deadline_ms) if stalls else deadline_ms) / 1000
 
     def _become(self, witness: bool) -> None:
@@ -672,6 +700,7 @@ class Assembly(Keeper):
             self._tell_connected()
         if core.role is Role.LEADER:
             self._tell(self._around.tell_readers, core.term, self.administrator.readers)
+            self._tell(self._around.tell_health, self.health.announcement)
             if self._unheard_due:
                 self._unheard_due = False
                 self._tell(self._around.tell_unheard, core.term, self.administrator.unheard)

@@ -17,6 +17,7 @@ from dataclasses import dataclass, replace
 from typing import Protocol
 
 from rayft.actors.base.addresses import directories_of
+from rayft.actors.database.health.figures import HealthNote
 from rayft.actors.database.rpc import envelope
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.peer_messages import (
@@ -332,6 +333,8 @@ class RaftServer:
             self._become(note.witness)
         elif isinstance(note, PartNote):
             self._on_parts(note)
+        elif isinstance(note, HealthNote):
+            self._administrator.health.on_note(sender, note, self._now_ms)
         elif isinstance(note, Connected):
             self._administrator.connected(sender, note)
         else:

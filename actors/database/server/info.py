@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
@@ -119,13 +119,17 @@ def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[
 
 
 def storage_info(
-    request: Request, machine: StateMachine, directory: DataDirectory, fleet: Fleet
+    request: Request,
+    machine: StateMachine,
+    directory: DataDirectory,
+    fleet: Fleet,
+    times: Sequence[tuple[str, float]] = (),
 ) -> Reply:
     """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
     The rows ``health``, ``refused_writes`` and ``refusal`` (its explanation) are omitted if empty.
     A server without a graph shows no counts. The counts are those of the request's database;
-    ``system`` adds a summary of all databases.
+    ``system`` adds a summary of all databases. ``times`` are the measured times, as further items.
     """
     replica, pool = machine.replica, machine.executor.memory
     load = machine.executor.runtime.query_load()
@@ -166,6 +170,7 @@ def storage_info(
         ("stuck", len(machine.stuck())),
         *fleet.storage_items(),
         *machine.expiry.storage_items(),
+        *times,
     ]
     refused = machine.room.refused_writes()
     texts = {"refused_writes": refused, "refusal": refusal_text(refused), "health": machine.health}

@@ -14,6 +14,7 @@ import sys
 import threading
 import time
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -58,6 +59,7 @@ from rayft.actors.database.server.info import (
     storage_info,
 )
 from rayft.actors.database.server.mailbox import Mailbox
+from rayft.actors.database.server.pace import keep_pace
 from rayft.actors.database.server.reader_launcher import ActorLauncher
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
@@ -178,6 +180,9 @@ class ServerProcess:
             write_pulse=self._pulse.write,
             tell_unheard=self._transport.announce_unheard,
             tell_readers=self._transport.announce_readers,
+            tell_health=self._transport.announce_health,
+            probes_disk=True,
+            written_bytes=lambda: self._directory.disk.written_bytes,
             removed=self._removed,
             dismiss=self._dismiss,
             new_engine=engine_with_tasks(),
@@ -206,6 +211,8 @@ class ServerProcess:
         self._loop = ServerLoop(self._mailbox, self._poller, turn, tick, self._fail, self._stopping)
         self._loop.start()
         threading.Thread(target=self._housekeeping, name="housekeeping", daemon=True).start()
+        pace = partial(keep_pace, self._assembly.health.host, self._stopping)
+        threading.Thread(target=pace, name="pace", daemon=True).start()
         switchboard = Switchboard(
             self._actor,
             lambda: self._description() if self._incarnation else None,
@@ -481,7 +488,13 @@ class ServerProcess:
             log.info("an operator wants a restart")
             self._restart_wanted.set()
             return restarting(request, server_id)
-        return storage_info(request, machine, self._directory, self._assembly.fleet)
+        return storage_info(
+            request,
+            machine,
+            self._directory,
+            self._assembly.fleet,
+            self._assembly.health.storage_items(),
+        )
 
 
 def _left_text(server_id: int) -> str:

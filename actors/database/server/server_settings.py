@@ -37,3 +37,5 @@ class ServerSettings:
     read_lease_ms: int = limits.READ_LEASE_MS
     transport: str = "sockets"  # with "ray", messages and ticks are sent as Ray actor calls
     group: int = 0  # see ``groups/DESIGN.md``
+    usual_leader: int = 0  # who leads the group if the groups are balanced; 0 for nobody
+    keeps_leader: bool = False  # see ``--keep_leader``

@@ -17,6 +17,7 @@ from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.base.logs import log, new_thread
 from rayft.actors.base.throttle import Throttle
 from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.health.meters import DiskMeter
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.server.adoption import Adoption
@@ -25,6 +26,7 @@ from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.compaction import IDLE_SECONDS, Compaction
 from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.disk_probe import DiskProbe
 from rayft.actors.database.storage.roots import Roots
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 from rayft.actors.database.storage.wal import WriteAheadLog
@@ -80,7 +82,8 @@ class LogThread:
     """The log's thread: appends entries, and syncs once for all appends that are waiting.
 
     It implements ``event_loop.Log``. The commit index is written with the next append, or by itself
-    after a pause.
+    after a pause. ``meter`` times all of the thread's work, so a blocked write counts like a
+    blocked sync.
     """
 
     def __init__(
@@ -89,7 +92,13 @@ class LogThread:
         snapshots: SnapshotStore,
         mailbox: Mailbox,
         install: Callable[[str, SnapshotMark], None],
+        meter: DiskMeter,
+        probe: DiskProbe | None = None,
     ) -> None:
+        self._meter = meter
+        self._probe = probe
+        self._is_probing = False  # a probe is queued, or waits for its sync
+        self._is_sample = True  # the step under way only appends to the log, or probes
         self._wal = wal
         self._committed = 0  # set by the loop, read by this thread
         self._last_index = 0
@@ -104,6 +113,22 @@ class LogThread:
         """Close the log, after the server loop has stopped. Several threads may do so at once."""
         with self._closing:
             self._wal.close()
+            if self._probe is not None:
+                self._probe.close()
+
+    def _submit(self, task: Task, *, is_sample: bool = False) -> None:
+        def timed() -> None:
+            self._meter.begin()
+            self._is_sample &= is_sample
+            task()
+
+        self._lane.submit(timed)
+
+    def probe(self) -> None:
+        """Give an idle disk something to write and to sync, which shows whether it still works."""
+        if self._probe is not None and not self._is_probing:
+            self._is_probing = True
+            self._submit(self._probe.write, is_sample=True)
 
     def write(
         self,
@@ -120,7 +145,7 @@ class LogThread:
                 self._last_index = entries[-1].index if entries else 0
             self._unsynced.append(sequence)
 
-        self._lane.submit(task)
+        self._submit(task, is_sample=hard_state is None)  # a new term or vote takes several syncs
 
     def committed(self, index: int) -> None:
         """Record the commit index for the next write, without waking the thread."""
@@ -128,6 +153,18 @@ class LogThread:
 
     def sync(self) -> float:
         """Sync after a batch of tasks. Returns the seconds after which to be called again, or 0."""
+        self._meter.begin()
+        has_synced = bool(self._unsynced)
+        if self._probe is not None and self._probe.is_written:
+            self._probe.sync()
+            self._is_sample &= not has_synced
+            self._is_probing, has_synced = False, True
+        seconds = self._sync_log()
+        self._meter.end(is_sample=has_synced and self._is_sample)
+        self._is_sample = True
+        return seconds
+
+    def _sync_log(self) -> float:
         if not self._unsynced:
             if self._wal.note_committed(self._committed):
                 # No sync here: the operating system flushes it eventually.
@@ -159,7 +196,7 @@ class LogThread:
                 return
             self._install(name, mark)
 
-        self._lane.submit(task)
+        self._submit(task)
 
     def read_chunk(self, wanted: SnapshotWanted) -> None:
         def task() -> None:
@@ -169,7 +206,7 @@ class LogThread:
                 last = offset + len(data) == total
                 self._post(SnapshotChunkRead(wanted.peer, index, term, offset, data, last, total))
 
-        self._lane.submit(task)
+        self._submit(task)
 
     def send_image(self, peer: int, wanted: ImageWanted, on_missing: Callable[[int], None]) -> None:
         """Send a peer a chunk of a snapshot, or call ``on_missing`` if none is new enough."""
@@ -181,7 +218,7 @@ class LogThread:
             elif chunk := self._read(name, wanted, IMAGE_CHUNK_BYTES):
                 self._post(SendNote(peer, ImageChunk(*chunk)))
 
-        self._lane.submit(task)
+        self._submit(task)
 
     def _read(
         self, name: str, wanted: SnapshotWanted | ImageWanted, size: int
@@ -199,7 +236,7 @@ class LogThread:
             return None
 
     def compact(self, keep_from: int) -> None:
-        self._lane.submit(lambda: self._wal.compact(keep_from))
+        self._submit(lambda: self._wal.compact(keep_from))
 
 
 class RepairHooks(Protocol):

@@ -137,7 +137,6 @@ class RoomWatch:
         self._own = _FreeSpace()
         self._rooms = {host.server_id: self._own}
         self._disk_full_since = 0.0
-        self._tries = 0
         self._troubled = False  # whether the current shortage of memory has been logged
         # Recently admitted large writes: (expected log index, added bytes, time of admission).
         self._admitted: list[tuple[int, int, float]] = []
@@ -326,27 +325,25 @@ class RoomWatch:
         names = ", ".join(str(server) for server in sorted(full))
         return _disk_text(f"each of the servers {names}{group}", min(full.values()))
 
-    def successor(self) -> int:
-        """The server that should take over from this leader, whose disk is nearly full, or 0.
+    def successors(self) -> tuple[int, ...]:
+        """The servers that may take over from this leader, if its disk is nearly full.
 
-        A majority must have room, and the successor must have reported room since this disk became
+        A majority must have room, and a successor must have reported room since this disk became
         full, because both may use the same disk.
         """
         if not self._own.disk_full:
-            return 0
+            return ()
         voters: Collection[int] = self._host.voters()
         others = sorted(set(voters) - {server for server, room in self._voters() if room.disk_full})
         if 2 * len(others) <= len(voters):
-            return 0
-        ready = [
+            return ()
+        return tuple(
             peer
             for peer in others
             if peer not in self._host.witnesses()
             and peer in self._rooms
             and self._rooms[peer].when > self._disk_full_since
-        ]
-        self._tries += 1  # rotate among the candidates, since the last one may be down
-        return ready[self._tries % len(ready)] if ready else 0
+        )
 
 
 def _usage(memory: MemoryRoom) -> str:

@@ -129,19 +129,24 @@ class StateMachine:
         """Record a server's health problems. A call without notes clears them."""
         self._unhealthy[peer] = (self._clock() if notes else -inf), notes
 
+    def reported_problems(self) -> dict[int, Sequence[ServerNote]]:
+        """The health problems that servers have reported lately, by server id. Thread-safe."""
+        since = self._clock() - UNHEALTHY_SECONDS
+        told = {peer: notes for peer, (at, notes) in list(self._unhealthy.items()) if at > since}
+        return {**self.room.troubles(), **told}
+
     def unhealthy(self) -> dict[int, Sequence[ServerNote]]:
         """The health problems of this server and of others, by server id.
 
         Any thread may call it.
         """
-        since, replica = self._clock() - UNHEALTHY_SECONDS, self.replica
-        told = {peer: notes for peer, (at, notes) in list(self._unhealthy.items()) if at > since}
+        replica = self.replica
         texts = {NoteKind.MEMORY: self.room.memory_trouble, NoteKind.PROBLEM: self.archiving.health}
         own = self._problems() + [ServerNote(kind, text) for kind, text in texts.items() if text]
         now = self.executor.runtime.time_of_day()
         own += notes_of(replica.standby, replica.databases.directory, now)
         own += _stuck_notes(self.stuck())
-        return {**self.room.troubles(), **told, **({self.host.server_id: own} if own else {})}
+        return self.reported_problems() | ({self.host.server_id: own} if own else {})
 
     # ----------------------------------------------------------------- the log
 
@@ -358,9 +363,9 @@ class StateMachine:
         if not self.replica.leading_term:
             for report in reports:
                 self._tell_leader(report)
-        elif successor := self.room.successor():
-            log.warning("another server, whose disk has room, is to lead", server=successor)
-            self.host.post(TransferLeadership(NOBODYS_TOKEN, successor))
+        elif successors := self.room.successors():
+            log.warning("another server, whose disk has room, is to lead", servers=successors)
+            self.host.post(TransferLeadership(NOBODYS_TOKEN, among=successors))
 
     def _tell_leader(self, note: Note) -> None:
         if self.replica.soft_state.leader:

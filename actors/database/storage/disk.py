@@ -158,13 +158,14 @@ class Disk(Protocol):
 
 
 class _DiskFile:
-    def __init__(self, descriptor: int, size: int, durable: bool) -> None:
-        self._durable = durable
+    def __init__(self, descriptor: int, size: int, disk: FileDisk) -> None:
+        self._disk = disk
         self._descriptor = descriptor
         self._size = size
 
     def write(self, data: bytes) -> None:
         view = memoryview(data)
+        self._disk.written_bytes += len(view)
         try:
             while view:
                 view = view[os.write(self._descriptor, view) :]
@@ -174,7 +175,7 @@ class _DiskFile:
 
     def sync(self) -> None:
         try:
-            if self._durable:
+            if self._disk.is_durable:
                 sync(self._descriptor, content_only=True)
         except OSError as error:
             raise DiskFailure(f"sync failed: {error}") from error
@@ -245,7 +246,8 @@ class FileDisk:
     """
 
     def __init__(self, root: Path | OpenDirectory, *, durable: bool = True) -> None:
-        self._durable = durable
+        self.is_durable = durable
+        self.written_bytes = 0  # an estimate, since threads add to it without a lock
         self.root = root if isinstance(root, OpenDirectory) else OpenDirectory(root)
 
     def make_directory(self, path: str) -> None:
@@ -297,7 +299,7 @@ class FileDisk:
             raise DiskFailure(f"cannot open {self.root.path / path}: {error}") from error
         if created:
             self._sync_name(path)
-        return _DiskFile(descriptor, os.fstat(descriptor).st_size, self._durable)
+        return _DiskFile(descriptor, os.fstat(descriptor).st_size, self)
 
     def truncate(self, path: str, size: int) -> None:
         try:
@@ -346,7 +348,7 @@ class FileDisk:
     def punch(self, path: str, holes: Sequence[range], end: bytes) -> bool:
         with suppress(OSError), self.root.open(path, "r+b") as file:
             if _take_alone(file.fileno(), path):
-                durable = _DiskFile(file.fileno(), 0, self._durable)
+                durable = _DiskFile(file.fileno(), 0, self)
                 file.seek(-len(end), os.SEEK_END)
                 file.write(end)
                 file.flush()
@@ -386,7 +388,7 @@ class FileDisk:
             raise DiskFailure(f"cannot read the free space of {self.root.path}: {error}") from error
 
     def _sync_name(self, path: str) -> None:
-        if not self._durable:
+        if not self.is_durable:
             return
         folder = os.path.dirname(path)
         try:

@@ -594,6 +594,7 @@ class Delivery:
             and isinstance(request, Begin)
             and request.statement is not None
             and leader in view.servers
+            and not view.avoids(leader)
             and (
                 (known := view.servers[leader]).shares_processors
                 or (request.autocommit and known.waiting < LEADER_READS_MAX)
@@ -615,6 +616,7 @@ class Delivery:
     def _is_read_server(self, server_id: int) -> bool:
         server = self.view.servers.get(server_id)
         usable = server is not None and server.avoided_until <= self._clock()
+        usable = usable and not self.view.avoids(server_id)
         return usable and server_id not in self.view.unresponsive and self.view.may_read(server_id)
 
     def _reads_parts(self, server_id: int) -> bool:

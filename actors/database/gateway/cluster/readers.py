@@ -127,6 +127,8 @@ class Readers(dict[int, ReaderPlace]):
         now, is_long = self._view.clock(), must_leave or hash(statement.query) in self._long
         usable = []
         for reader in self._for_long if is_long else self._for_small:
+            if not must_leave and self._view.avoids(reader.introduction.server_id):
+                continue
             if reader.avoided_until <= now and reader.channel.connected:
                 filled = FILLED_IF_BUSY if reader.is_busy else FILLED
                 is_taken = is_long or (reader.running and reader.long_count(now))

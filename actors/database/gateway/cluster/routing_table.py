@@ -41,7 +41,8 @@ def routing_table(
     leader. The WRITE role goes to the leader's gateway. While that gateway is down, it goes to the
     other gateways, which forward writes to the leader. Without a leader, no gateway has it. The
     READ role goes to the followers' gateways. If there are fewer than two, the leader's gateway has
-    it too, so that one failure does not leave a driver without a read server.
+    it too, so that one failure does not leave a driver without a read server. The gateway of
+    an ailing server has the READ role only if no healthy one can, and is the last router.
 
     An isolated gateway lists the other gateways, because its client may still reach them.
 
@@ -60,14 +61,17 @@ def routing_table(
     gateways = {server: one.address for server, one in sorted(view.gateways.items())}
     addresses = {server: gateways[server] for server in gateways if _serves(view, server)}
     hosts = {server for group in groups for server in group.servers if _serves(group, server)}
-    routers = [gateways[server] for server in gateways if server in addresses or server in hosts]
+    listed = [server for server in gateways if server in addresses or server in hosts]
+    routers = [gateways[server] for server in sorted(listed, key=view.is_shunned)]
     everybody = list(addresses.values()) or routers
     writers = [addresses[leader]] if leader in addresses else everybody if leader else []
-    followers = [address for server, address in addresses.items() if server != leader]
+    healthy = {server: one for server, one in addresses.items() if not view.is_shunned(server)}
+    followers = [address for server, address in healthy.items() if server != leader]
+    read_servers = followers if len(followers) > 1 else list(healthy.values()) or everybody
     return {
         "ttl": view.table_seconds if leader in addresses else TTL_AT_A_LOSS_SECONDS,
         "db": database,
-        "servers": _servers(writers, followers if len(followers) > 1 else everybody, routers),
+        "servers": _servers(writers, read_servers, routers),
     }
 
 

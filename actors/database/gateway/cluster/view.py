@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from rayft.actors.base import limits
+from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.raft.ready import Role
 
@@ -18,6 +19,7 @@ __all__ = ["EVENTS_MAX", "ClusterView", "Server"]
 
 # The number of recent events that are kept, so that a server that keeps failing cannot fill memory.
 EVENTS_MAX = 100
+_NO_VERDICT = GroupHealth()
 
 
 @dataclass(slots=True, eq=False)
@@ -62,6 +64,7 @@ class ClusterView:
         # The members that may answer reads on their own; None until a leader has named them.
         self.readers: frozenset[int] | None = None
         self.unheard: frozenset[int] = frozenset()  # members that do not answer the leader
+        self._health = GroupHealth()
         self._readers_term = self._unheard_term = 0
         self._term_leader = 0  # the leader of ``term``, even if it has since been lost
         self._lost_leader: Introduction | None = None  # the last leader that became unreachable
@@ -186,7 +189,35 @@ class ClusterView:
         if term >= self._unheard_term:
             self._unheard_term, self.unheard = term, frozenset(members)
 
+    def on_health(self, health: GroupHealth) -> None:
+        """Record a leader's verdict on the members."""
+        if health.term >= self._health.term:
+            self._health = health
+
     # --- queries
+
+    @property
+    def health(self) -> GroupHealth:
+        """The verdict of the newest leader. It is empty if that leader has announced none."""
+        return self._health if self._health.term >= self.term else _NO_VERDICT
+
+    def is_shunned(self, server_id: int) -> bool:
+        """Whether a server is ailing, while a healthy one can answer reads in its place."""
+        ailments = self.health.ailments
+        return server_id in ailments and any(
+            other not in ailments and other not in self.unheard and self.may_read(other)
+            for other in self.responsive
+        )
+
+    def avoids(self, server_id: int) -> bool:
+        """Whether this gateway sends its reads to other servers than this one.
+
+        A gateway shares the host and the network of its own server, so it gains nothing by avoiding
+        that server for those.
+        """
+        return self.is_shunned(server_id) and (
+            server_id != self.home or self.health.ailments[server_id].is_of_storage
+        )
 
     @property
     def serving_leader(self) -> int:
@@ -217,11 +248,17 @@ class ClusterView:
     def nearest(self) -> int:
         """The id of a responsive server that has a graph, or 0 if there is none.
 
-        Members that may answer reads are preferred, and among them the gateway's own server.
+        Members that may answer reads are preferred, then healthy ones, then the gateway's own.
         """
         servers = (server for server in self.responsive if not self.is_witness(server))
         return min(
-            servers, key=lambda server: (not self.may_read(server), server != self.home), default=0
+            servers,
+            key=lambda server: (
+                not self.may_read(server),
+                self.avoids(server),
+                server != self.home,
+            ),
+            default=0,
         )
 
     @property

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from itertools import accumulate, repeat
 from operator import add
 from typing import Any, NamedTuple
@@ -27,6 +27,7 @@ from prometheus_client.registry import Collector
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.limits import INFORMATION_SECONDS_MAX
+from rayft.actors.base.server_notes import ANSWERING
 from rayft.actors.database.auth.roles import BUILT_IN
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster.caller import Caller
@@ -36,6 +37,7 @@ from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.commands.clients import call_actor
 from rayft.actors.database.gateway.commands.servers import administer
 from rayft.actors.database.gateway.connections.request_times import SECONDS, RequestTimes
+from rayft.actors.database.health.verdict import Ailment, Cause
 from rayft.actors.database.rpc import requests
 from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
@@ -71,6 +73,17 @@ _STORAGE = {
         "Runs of triggers that have failed on this server since it started",
     ),
     "stuck": ("rayft_stuck", "Triggers and schedules of time to live whose work does not continue"),
+    "sync_seconds": ("rayft_sync_seconds", "The usual time to append to the log and sync it"),
+    "sync_wait_seconds": ("rayft_sync_wait_seconds", "The age of the write or sync under way"),
+    "loop_delay_seconds": ("rayft_loop_delay_seconds", "The mean delay of the server's threads"),
+    "majority_round_trip_seconds": (
+        "rayft_majority_round_trip_seconds",
+        "The round trip in which the server reaches a majority",
+    ),
+    "replication_wait_seconds": (
+        "rayft_replication_wait_seconds",
+        "On the leader, the longest time for which a member that is behind has stored nothing",
+    ),
     "readers": ("rayft_readers", "Reader processes that take reads"),
     "reader_memory": ("rayft_reader_memory_bytes", "Memory of the server's readers"),
     "reader_queries": ("rayft_reader_queries", "Queries that run in readers"),
@@ -129,6 +142,7 @@ class _Facts(NamedTuple):
     raft: Any
     members: Iterable[dict[str, Any]]
     largest: list[Any]
+    ailments: Mapping[int, Ailment]  # the leader's verdict
 
 
 class _ServerGauges:
@@ -154,13 +168,15 @@ class _ServerGauges:
         self._member_up = gauge("rayft_member_up", "Whether the leader hears the member")
         self._voter = gauge("rayft_member_voter", "Whether the member votes")
         self._lag = gauge("rayft_member_lag", "Log entries that the member lacks")
+        self._hung = gauge("rayft_member_hung", "Whether the member answers, but stores nothing")
+        self._unhealthy = gauge("rayft_member_unhealthy", "Whether it is hung or slow", "cause")
         self._sizes = [
             gauge(f"rayft_database_{what}", f"The {what} of a large database", "database")
             for what in ("nodes", "relationships")
         ]
 
     def add(self, facts: _Facts, labels: list[int]) -> None:
-        (storage, raft, members, largest), home = facts, (self._home, *labels)
+        (storage, raft, members, largest, ailments), home = facts, (self._home, *labels)
         self._up.labels(*home).set(raft is not None)
         if raft is not None:
             self._leads.labels(*home).set(raft[0])
@@ -174,7 +190,11 @@ class _ServerGauges:
             for gauge, count in zip(self._sizes, counts, strict=True):
                 gauge.labels(*home, name).set(count)
         for member in members:
-            self._member_up.labels(member["id"], *labels).set(member["health"] == "up")
+            self._member_up.labels(member["id"], *labels).set(member["health"] in ANSWERING)
+            self._hung.labels(member["id"], *labels).set(member["health"] == "hung")
+            found = ailments[member["id"]].cause if member["id"] in ailments else ""
+            for cause in Cause:
+                self._unhealthy.labels(member["id"], *labels, cause).set(cause == found)
             self._voter.labels(member["id"], *labels).set(member["role"] in _VOTERS)
             if member["lag"] is not None:
                 self._lag.labels(member["id"], *labels).set(member["lag"])
@@ -220,7 +240,7 @@ class Metrics:
             listed = any(name == DEFAULT_DATABASE for name, *_ in largest)
             if not (router.group or listed or await self._has_built_in_roles_only(login)):
                 storage = [row for row in storage if row[1] not in _DEFAULT_SIZES]
-        return _Facts(storage, raft, members, largest)
+        return _Facts(storage, raft, members, largest, router.view.health.ailments)
 
     async def _ask_siblings(self) -> int:
         """Fetch the latencies of the gateway's other processes; return how many clients they have.

@@ -9,7 +9,7 @@ A load balancer may ask whether to send clients here. The gateway answers::
 
     GET /health/alive     the gateway responds
     GET /health/ready     it takes queries: it is not stopping, and can reach a read server
-    GET /health/writable  it takes writes as well: it reaches the leader, which has room for them
+    GET /health/writable  it takes writes as well: it reaches the leader, which can store them
 
 A supervisor such as Kubernetes asks about the gateway's own server (``server_probe.py``)::
 
@@ -259,4 +259,8 @@ def _why_not(view: ClusterView, *, writes: bool) -> str:
         return error_texts.NO_LEADER
     if not view.has_members:
         return error_texts.NO_READ_SERVER
+    if writes and (view.health.is_blocked or view.leader in view.health.hung):
+        hung = view.health.hung.items()
+        reasons = " ".join(f"Server {server}: {ailment.text}." for server, ailment in hung)
+        return f"Nothing can be written. {reasons}"
     return ""

@@ -10,7 +10,7 @@ import asyncio
 from typing import Any
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.base.server_notes import NoteKind, joined, obstacles
+from rayft.actors.base.server_notes import ANSWERING, NoteKind, joined, obstacles
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.caller import Caller
@@ -113,7 +113,7 @@ def _problem(servers: list[Row], server_id: int, target: int) -> str:
     row = next((row for row in servers if row["id"] == server_id), None)
     if row is None or row["role"] in ("joining", "removed", "waiting"):
         return f"Server {server_id} is not a full member of the cluster."
-    if row["health"] != "up":
+    if row["health"] not in ANSWERING:
         return f"The leader gets no response from server {server_id}."
     # One damaged database must not take all servers out of a load balancer.
     if troubles := [note for note in obstacles(row) if note.kind != NoteKind.DAMAGE]:

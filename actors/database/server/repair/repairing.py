@@ -387,5 +387,5 @@ class Repairer:
         fit = (set(self._peers()) & set(machine.host.voters())) - unfit
         if fit and now >= self._hand_over_at:
             self._hand_over_at = inf
-            log.warning("another server, which has no damage, is to lead", server=min(fit))
-            machine.host.post(TransferLeadership(NOBODYS_TOKEN, min(fit)))
+            log.warning("another server, which has no damage, is to lead", servers=sorted(fit))
+            machine.host.post(TransferLeadership(NOBODYS_TOKEN, among=tuple(fit)))

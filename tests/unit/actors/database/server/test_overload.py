@@ -261,8 +261,9 @@ def test_a_leader_whose_disk_stalls_steps_down_and_comes_back_as_a_follower() ->
     cluster.write("CREATE (:N)")
     leader = cluster.leader()
     leader.inbox.log.is_taken = True
+    leader.assembly.health.disk.begin()  # as the step does that is now blocked
     identity = cluster.submit(Autocommit, "CREATE (:M)")
-    assert cluster.pass_time(30.0, lambda: leader.core.role is not Role.LEADER)
+    assert cluster.pass_time(4.0, lambda: leader.core.role is not Role.LEADER)
     other = cluster.leader()
     assert other is not leader
     assert cluster.write("CREATE (:N)").status is Status.DONE

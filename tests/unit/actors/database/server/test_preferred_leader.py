@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import threading
+from dataclasses import replace
 from typing import Any
 
 import pytest
 from bolt_cluster import BoltCluster
 from little_cluster import LittleCluster
 
-from rayft.actors.database.server import preferred_leader
+from rayft.actors.base.server_notes import NoteKind, ServerNote
+from rayft.actors.database.health.thresholds import THRESHOLDS
 
 
 def leader(cluster: LittleCluster) -> int:
@@ -22,8 +24,14 @@ def waits_for(cluster: LittleCluster, server_id: int, seconds: float = 100) -> b
 
 
 @pytest.fixture(autouse=True)
-def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(preferred_leader, "WELL_SECONDS", 2.0)
+def _soon(monkeypatch):
+    soon = {"thresholds": replace(THRESHOLDS, preference_wait_ms=1_000)}
+    monkeypatch.setattr(LittleCluster, "further_surroundings", lambda *_: soon)
+
+
+def prefer(server, *order):
+    health = server.assembly.health
+    health.settings = replace(health.settings, preferred=order)
 
 
 def test_it_goes_back_each_time_and_down_the_list() -> None:
@@ -48,10 +56,11 @@ def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch)
     assert cluster.pass_time(10, lambda: leader(cluster) in (1, 3))
     first = leader(cluster)
     machine = cluster.servers[first].machine
-    monkeypatch.setattr(machine, "unhealthy", lambda: {2: [("problem", "its disk is nearly full")]})
+    full = {2: [ServerNote(NoteKind.PROBLEM, "its disk is nearly full")]}
+    monkeypatch.setattr(machine.room, "troubles", lambda: full)
     cluster.servers[2].cut = False
     assert not waits_for(cluster, 2, 20)
-    monkeypatch.setattr(machine, "unhealthy", dict)
+    monkeypatch.setattr(machine.room, "troubles", dict)
     assert waits_for(cluster, 2, 60)
 
 
@@ -59,22 +68,19 @@ def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch)
 def test_servers_that_disagree_do_not_go_on_for_ever() -> None:
     cluster = LittleCluster()
     for server in cluster.servers.values():
-        order = (server.id % 3 + 1,)  # each prefers the next one
-        server.assembly.administrator._preferred._order = order
+        prefer(server, server.id % 3 + 1)  # each prefers the next one
     changes, last = 0, 0
     for _ in range(100):
         cluster.pass_time(1.0)
         now = leader(cluster)
         changes += bool(now and now != last)
         last = now or last
-    assert 2 <= changes <= 13  # without longer and longer waits there would be 33
+    assert 2 <= changes <= 16  # without longer and longer waits there would be 66
 
 
 @pytest.mark.extended
-def test_clients_notice_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clients_notice_nothing() -> None:
     """Writes go on, and a transaction that is open when the time has come is committed."""
-    monkeypatch.setattr(preferred_leader, "WELL_SECONDS", 0.5)
-    monkeypatch.setattr(preferred_leader, "LOOK_SECONDS", 0.1)
     with BoltCluster() as cluster:
         first = cluster.leader()
         wanted = first % 3 + 1
@@ -95,8 +101,7 @@ def test_clients_notice_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
             transaction.run("CREATE (:Open)").consume()
             writer.start()
             for server in cluster.cluster.servers.values():
-                preferred = server.assembly.administrator._preferred
-                cluster.do(lambda preferred=preferred: setattr(preferred, "_order", (wanted,)))
+                cluster.do(lambda server=server: prefer(server, wanted))
             for _ in range(20):
                 transaction.run("CREATE (:Open)").consume()
             cluster.wait(_sleep(1.5))

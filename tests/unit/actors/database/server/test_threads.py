@@ -17,6 +17,8 @@ from actor_fakes import MemoryDisk
 from rayft.actors.base import limits
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.base.throttle import PAUSE_SECONDS_MAX
+from rayft.actors.database.health.meters import DiskMeter, HostMeter
+from rayft.actors.database.health.thresholds import THRESHOLDS
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.server import threads
 from rayft.actors.database.server.mailbox import Mailbox
@@ -104,7 +106,8 @@ class Bench:
             threshold=threshold,
             snapshot_index=0,
         )
-        self.logs = LogThread(self.wal, self.snapshots, self.mailbox, self.machines.install)
+        meter = DiskMeter(THRESHOLDS, HostMeter(THRESHOLDS), self.mailbox.clock, int)
+        self.logs = LogThread(self.wal, self.snapshots, self.mailbox, self.machines.install, meter)
 
     def post(self, event: Any, **_: bool) -> None:
         self.events.put((event, list(self.disk.log)))

@@ -1,0 +1,1 @@
+"""How well the servers of a group work, and which of them should lead. See DESIGN.md."""

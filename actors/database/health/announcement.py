@@ -1,0 +1,24 @@
+"""What a leader tells the gateways about the health of its group."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from rayft.actors.database.health.verdict import Ailment
+
+__all__ = ["GroupHealth"]
+
+
+class GroupHealth(Struct, frozen=True):
+    """The leader's verdict. It is sent as MessagePack whenever it changes, from format 9 on."""
+
+    term: int = 0
+    ailments: dict[int, Ailment] = {}  # by server id; each text is as of the ailment's beginning
+    # Whether the voters that answer are a majority only together with hung ones.
+    is_blocked: bool = False
+    # The round trips between members, in both directions. Small changes are not announced.
+    round_trips_ms: dict[int, dict[int, float]] = {}
+
+    @property
+    def hung(self) -> dict[int, Ailment]:
+        return {server: ailment for server, ailment in self.ailments.items() if ailment.is_hung}

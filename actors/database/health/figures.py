@@ -1,0 +1,66 @@
+"""The times that a server measures, and the notes in which servers exchange them (format 9).
+
+Fields are serialized by position, so append new ones, with defaults.
+"""
+
+from __future__ import annotations
+
+from typing import TypeAlias
+
+from msgspec import Struct
+
+__all__ = ["Choice", "Figures", "HealthNote", "Link", "Probe", "ProbeReply", "Timing"]
+
+
+class Timing(Struct, array_like=True, frozen=True):
+    """How long something has taken lately."""
+
+    usual_ms: float = 0.0  # the median of the last seconds
+    latest_ms: float = 0.0  # the last one that has ended
+    stalled_ms: float = 0.0  # the sum of the recent stalls
+    stalls_recur: bool = False  # whether those stalls were more than one incident
+
+
+class Link(Struct, array_like=True, frozen=True):
+    """A server's round trips to one peer."""
+
+    round_trip_ms: float  # the shortest of the last seconds
+    best_ms: float  # the shortest since both servers started
+    late_part: float = 0.0  # the fraction of recent probes that took much longer than the shortest
+
+
+class Figures(Struct, array_like=True, frozen=True):
+    """What a server has measured about itself. Delays that its own work explains are left out."""
+
+    disk: Timing = Timing()  # of appending to the log and syncing it
+    disk_wait_ms: float = 0.0  # for how long the write or sync that is under way has been blocked
+    host: Timing = Timing()  # of the delays with which the host lets the server's threads run
+    loop_delay_ms: float = 0.0  # the mean delay of its threads, its own work included
+    links: dict[int, Link] = {}  # by the peer's id
+    writes_much: bool = False  # it is storing bulk data, which may also fill the links
+
+
+class Choice(Struct, array_like=True, frozen=True, order=True):
+    """An operator's wish that ``server`` should lead in ``term``; server 0 is whoever does."""
+
+    number: int = 0  # a later choice has a higher one
+    term: int = 0
+    server: int = 0
+
+
+class Probe(Struct, array_like=True, frozen=True, tag=1):
+    """Asks a peer for its figures, and measures the round trip."""
+
+    sent_ms: float  # by the sender's clock
+
+
+class ProbeReply(Struct, array_like=True, frozen=True, tag=2):
+    """The immediate answer to a ``Probe``."""
+
+    sent_ms: float  # that of the probe
+    lost_ms: float  # the time for which the replying server has not run since it started
+    figures: Figures
+    choice: Choice  # the newest one that the replying server knows of
+
+
+HealthNote: TypeAlias = Probe | ProbeReply

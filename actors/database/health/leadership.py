@@ -1,0 +1,215 @@
+"""Decides who should lead: health first, then the operator's preference, nearness, and balance.
+
+``ranking`` orders the servers that could take over, for a leader that has to hand over anyway.
+``better_leader`` says whether one of them is so much better that an election is worth its cost.
+``Patience`` makes sure that the reason lasts, and that the leadership comes to rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from math import inf
+from typing import NamedTuple
+
+from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
+from rayft.actors.database.health.verdict import Ailment, Evidence, is_clearly_healthier, noise_ms
+
+__all__ = [
+    "Candidate",
+    "Move",
+    "Patience",
+    "Reason",
+    "Situation",
+    "better_leader",
+    "majority_distance_ms",
+    "ranking",
+]
+
+# A server is clearly nearer if it saves at least this fraction of the round trip to a majority.
+DISTANCE_GAIN_PART = 1 / 3
+_DOUBLINGS_MAX = 12
+
+
+class Reason(StrEnum):
+    """Why the leadership moves, the most urgent reason first. The values appear in the log."""
+
+    HUNG = "this server is hung"
+    SLOW = "this server is slow"
+    PREFERENCE = "the operator prefers that server"
+    DISTANCE = "that server is nearer to a majority"
+    BALANCE = "that server is the group's usual leader"
+
+
+class Move(NamedTuple):
+    """A transfer of the leadership."""
+
+    server: int
+    reason: Reason
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """A voter that has a graph. The leader is one, too."""
+
+    server: int
+    is_current: bool = True  # it answers, and has received and applied the log
+    has_problem: bool = False  # it has a note such as damage or a full disk
+    preference: int = 0  # its place in the operator's preference; the lower, the better
+    distance_ms: float | None = None  # see ``majority_distance_ms``
+    is_usual: bool = False  # the balance of groups wants it to lead
+    has_failed: bool = False  # the last transfer went to this server, and did not succeed
+
+
+@dataclass(frozen=True, slots=True)
+class Situation:
+    """What a leader knows when it asks whether another server should lead."""
+
+    leader: Candidate
+    others: Sequence[Candidate]
+    evidence: Evidence
+    verdict: Mapping[int, Ailment]
+    # If an operator has chosen this leader: its distance at that time. Otherwise None.
+    chosen_at_ms: float | None = None
+    thresholds: Thresholds = THRESHOLDS
+
+
+def majority_distance_ms(trips_ms: Collection[float | None], voter_count: int) -> float | None:
+    """The round trip in which a voter reaches a majority, given those to the other working voters.
+
+    The result is None if one of those is unknown, or if they are too few.
+    """
+    known = sorted(trip_ms for trip_ms in trips_ms if trip_ms is not None)
+    needed = voter_count // 2
+    return known[needed - 1] if len(known) == len(trips_ms) and 0 < needed <= len(known) else None
+
+
+def ranking(situation: Situation) -> list[Candidate]:
+    """The other candidates, the best successor first."""
+    verdict, thresholds = situation.verdict, situation.thresholds
+
+    def health_and_preference(one: Candidate) -> tuple[int, ...]:
+        is_hung = one.server in verdict and verdict[one.server].is_hung
+        is_ailing = one.server in verdict
+        faults = is_hung, not one.is_current, one.has_problem, is_ailing, one.has_failed
+        return *faults, one.preference
+
+    def key(one: Candidate) -> tuple[object, ...]:
+        rank = health_and_preference(one)
+        equals = (other for other in situation.others if health_and_preference(other) == rank)
+        nearer = sum(
+            _is_much_less(other.distance_ms, one.distance_ms, thresholds.distance_gain_ms)
+            for other in equals
+        )
+        return rank, nearer, not one.is_usual, one.server
+
+    return sorted(situation.others, key=key)
+
+
+def better_leader(situation: Situation) -> Move | None:
+    """The move to the best server that is clearly better than the leader, if there is one."""
+    for candidate in ranking(situation):
+        if candidate.is_current and (reason := _advantage(candidate, situation)):
+            return Move(candidate.server, reason)
+    return None
+
+
+def _advantage(candidate: Candidate, situation: Situation) -> Reason | None:
+    leader, verdict, evidence = situation.leader, situation.verdict, situation.evidence
+    own, theirs = verdict.get(leader.server), verdict.get(candidate.server)
+    is_healthier = own and is_clearly_healthier(
+        candidate.server, leader.server, own.cause, evidence
+    )
+    if own and own.is_hung:
+        return Reason.HUNG if is_healthier and not (theirs and theirs.is_hung) else None
+    if theirs or candidate.has_problem:
+        return None
+    if own:
+        return Reason.SLOW if is_healthier else None
+    if candidate.preference != leader.preference:
+        return Reason.PREFERENCE if candidate.preference < leader.preference else None
+    # A busy leader answers probes late, which makes it seem far away.
+    gain_ms = situation.thresholds.distance_gain_ms + noise_ms(evidence.figures[leader.server])
+    chosen_at_ms = situation.chosen_at_ms
+    if chosen_at_ms is not None and not _is_much_less(chosen_at_ms, leader.distance_ms, gain_ms):
+        return None
+    if _is_much_less(candidate.distance_ms, leader.distance_ms, gain_ms):
+        return Reason.DISTANCE
+    # With half the margins, a move for balance is never undone for distance.
+    half_ms = situation.thresholds.distance_gain_ms / 2
+    is_farther = _is_much_less(
+        leader.distance_ms, candidate.distance_ms, half_ms, DISTANCE_GAIN_PART / 2
+    )
+    may_balance = candidate.is_usual and chosen_at_ms is None and not is_farther
+    return Reason.BALANCE if may_balance else None
+
+
+def _is_much_less(
+    one_ms: float | None, other_ms: float | None, gain_ms: float, part: float = DISTANCE_GAIN_PART
+) -> bool:
+    if one_ms is None or other_ms is None:
+        return False
+    return other_ms - one_ms >= max(gain_ms, part * other_ms)
+
+
+class Patience:
+    """Decides when a move is made. One object lasts as long as its server's process.
+
+    Each move that a server makes doubles its wait before the next one. So the leadership comes to
+    rest even if servers disagree, or if the load makes every leader slow.
+    """
+
+    def __init__(self, thresholds: Thresholds = THRESHOLDS) -> None:
+        self._thresholds = thresholds
+        self._wanted: tuple[object, float] | None = None  # the lasting wish, and since when
+        self._moves = 0
+        self._moved_ms = 0.0
+        self._failures = 0  # of transfers in this term
+        self._retry_ms = -inf
+        self.tried = 0  # the target of the last transfer in this term
+
+    def is_due(self, move: Move | None, now_ms: float, *, is_busy: bool) -> bool:
+        """Whether to make the move now. ``is_busy`` says that write transactions are open."""
+        if move is None:
+            self._wanted = None
+            return False
+        # A server must have been well for a while to be preferred. For other reasons any will do.
+        is_optional = move.reason in (Reason.PREFERENCE, Reason.BALANCE)
+        wish = move if is_optional else move.reason
+        if self._wanted is None or self._wanted[0] != wish:
+            self._wanted = wish, now_ms
+        wait_ms = self._wait_ms(move.reason, now_ms)
+        if is_optional and is_busy:
+            wait_ms += self._thresholds.quiet_wait_ms
+        if now_ms - self._wanted[1] < wait_ms or now_ms < self._retry_ms:
+            return False
+        # A transfer that fails holds up writes, unless the leader is hung anyway.
+        doublings = 0 if move.reason is Reason.HUNG else min(self._failures, _DOUBLINGS_MAX)
+        retry_ms = min(self._thresholds.retry_ms * 2**doublings, self._thresholds.wait_ms_max)
+        self._retry_ms = now_ms + (max(retry_ms, wait_ms) if is_optional else retry_ms)
+        self._failures, self.tried = self._failures + 1, move.server
+        return True
+
+    def end_term(self, now_ms: float) -> None:
+        """Note that this server no longer leads."""
+        if self.tried:
+            self._moves = min(self._recent_moves(now_ms) + 1, _DOUBLINGS_MAX)
+            self._moved_ms = now_ms
+        self._wanted, self._failures, self._retry_ms, self.tried = None, 0, -inf, 0
+
+    def start_afresh(self) -> None:
+        """Forget earlier moves, because an operator has made this server the leader."""
+        self._wanted, self._moves = None, 0
+
+    def _recent_moves(self, now_ms: float) -> int:
+        return max(self._moves - int((now_ms - self._moved_ms) / self._thresholds.forget_ms), 0)
+
+    def _wait_ms(self, reason: Reason, now_ms: float) -> float:
+        thresholds = self._thresholds
+        first_ms = {
+            Reason.HUNG: 0.0,
+            Reason.SLOW: thresholds.slow_wait_ms,
+            Reason.DISTANCE: thresholds.distance_wait_ms,
+        }.get(reason, thresholds.preference_wait_ms)
+        return min(first_ms * 2.0 ** self._recent_moves(now_ms), thresholds.wait_ms_max)

@@ -1,0 +1,50 @@
+"""The times by which servers are measured and judged. ``DESIGN.md`` explains how they add up."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+
+__all__ = ["THRESHOLDS", "Thresholds"]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Thresholds:
+    """Durations in milliseconds. They are no options; only the simulator uses others."""
+
+    # Measuring.
+    look_ms: float = 250  # between two verdicts, and between two probes of a peer
+    disk_probe_ms: float = 1_000  # an idle disk is given something to sync after this time
+    lost_probe_ms: float = 1_500  # an unanswered probe of a peer is repeated after this time
+    report_age_ms_max: float = 3_000  # older figures of a peer are not used
+    usual_window_ms: float = 5_000  # the period that a usual time describes
+    stall_window_ms: float = 15_000  # the period in which stalls are added up
+    loss_window_ms: float = 8_000  # the period in which late probes are counted
+    stall_ms: float = 300  # a delay of this length is a stall
+    stall_spread_ms: float = 2_000  # stalls that are closer together are one incident
+    late_probe_ms: float = 150  # TCP waits for at least 200 ms before it sends a packet again
+
+    # Judging.
+    hung_ms: float = 3_000  # no healthy disk needs this long for a small write
+    no_progress_ms: float = 5_000
+    slow_ms: float = 100  # for a usual time, if other servers are much faster
+    very_slow_ms: float = 400  # for the usual time of a disk, however slow the others are
+    stalled_ms: float = 1_500  # for the stalls of one window together
+    slow_link_ms: float = 250
+
+    # Moving the leadership. A reason to move must last for the time given here.
+    slow_wait_ms: float = 1_000
+    distance_wait_ms: float = 5_000
+    preference_wait_ms: float = 30_000
+    quiet_wait_ms: float = 60_000  # the extra wait for a moment without open write transactions
+    wait_ms_max: float = 3_600_000
+    retry_ms: float = 1_500  # after a transfer that has failed
+    resign_ms: float = 7_000  # how long a hung leader looks for a successor before it steps down
+    forget_ms: float = 600_000  # each such period without a move halves the waits again
+    distance_gain_ms: float = 10  # a smaller gain is not worth an election
+
+    def scaled(self, factor: float) -> Thresholds:
+        """The thresholds for a world in which everything takes ``factor`` times as long."""
+        return Thresholds(**{name: value * factor for name, value in asdict(self).items()})
+
+
+THRESHOLDS = Thresholds()

@@ -1,0 +1,241 @@
+"""Judges the servers of a group by their figures. ``judge`` is the only place that does.
+
+A server is *hung* if it stores nothing, although it answers. It then counts for no majority. A
+server is *slow* if it is much slower than the best other one. So a fault that all servers share,
+such as an overloaded laptop, singles out none of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from enum import StrEnum
+from statistics import fmean
+
+from msgspec import Struct
+
+from rayft.actors.base.server_notes import NoteKind, ServerNote
+from rayft.actors.database.health.figures import Figures, Link, Timing
+from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
+
+__all__ = ["Ailment", "Cause", "Evidence", "is_clearly_healthier", "judge", "noise_ms"]
+
+# A slow server is at least this many times slower than the best other one.
+SLOWER = 4
+# A verdict is kept until its figure has fallen to this fraction of the threshold.
+RECOVERED_PART = 0.5
+# A server's links lose packets if this fraction of the probes on each of them is late.
+LATE_PART = 0.12
+# A sync or a probe wakes threads about this often, and each wake-up may be delayed.
+_WAKE_UPS = 6
+
+
+class Cause(StrEnum):
+    """Why a server is ailing. The values are labels of metrics."""
+
+    HUNG_DISK = "hung_disk"
+    NO_PROGRESS = "no_progress"
+    SLOW_HOST = "slow_host"
+    SLOW_DISK = "slow_disk"
+    SLOW_NETWORK = "slow_network"
+
+
+class Ailment(Struct, array_like=True, frozen=True):
+    """The verdict on one server. ``text`` has the cause, the figure and the remedy."""
+
+    cause: str  # a ``Cause``, or a word that a later release has added
+    text: str
+
+    @property
+    def is_hung(self) -> bool:
+        return self.cause in (Cause.HUNG_DISK, Cause.NO_PROGRESS)
+
+    @property
+    def is_of_storage(self) -> bool:
+        """Whether the server's log lags, while its host and its network may be well."""
+        return self.is_hung or self.cause == Cause.SLOW_DISK
+
+    @property
+    def note(self) -> ServerNote:
+        return ServerNote(NoteKind.HUNG if self.is_hung else NoteKind.SLOW, self.text)
+
+
+@dataclass(frozen=True, slots=True)
+class Evidence:
+    """All that is known about the members of a group."""
+
+    # The figures of the members that have reported lately. Release 0.7.0 reports none.
+    figures: Mapping[int, Figures]
+    # For how long each follower that answers and is behind has stored nothing. Only a leader knows.
+    waits_ms: Mapping[int, float]
+
+    def link(self, one: int, other: int) -> Link | None:
+        """The link between two servers, from what each of them has measured."""
+        ends = ((self.figures.get(a), b) for a, b in ((one, other), (other, one)))
+        found = [figures.links[peer] for figures, peer in ends if figures and peer in figures.links]
+        if not found:
+            return None
+        return Link(
+            min(link.round_trip_ms for link in found),
+            min(link.best_ms for link in found),
+            fmean(link.late_part for link in found),
+        )
+
+    def best_link(self, server: int) -> Link:
+        """The best of each figure among a server's links. One bad link has two possible causes."""
+        others = (other for other in self.figures if other != server)
+        links = [link for other in others if (link := self.link(server, other))]
+        return Link(
+            min((link.round_trip_ms for link in links), default=0.0),
+            min((link.best_ms for link in links), default=0.0),
+            min((link.late_part for link in links), default=0.0),
+        )
+
+
+def judge(
+    evidence: Evidence,
+    before: Mapping[int, Ailment],
+    thresholds: Thresholds = THRESHOLDS,
+) -> dict[int, Ailment]:
+    """The ailing servers by id, each with its gravest ailment. ``before`` is the last verdict."""
+    links = {server: evidence.best_link(server) for server in evidence.figures}
+    verdict = {}
+    for server in sorted({*evidence.figures, *evidence.waits_ms}):
+        earlier = before[server].cause if server in before else ""
+        case = _Case(server, evidence, links, earlier, thresholds)
+        if found := case.hung() or (server in evidence.figures and case.slow()):
+            verdict[server] = found
+    return verdict
+
+
+def noise_ms(figures: Figures) -> float:
+    """How much of a measured time the delays of the server's own threads may explain."""
+    return _WAKE_UPS * figures.loop_delay_ms
+
+
+def is_clearly_healthier(server: int, ailing: int, cause: str, evidence: Evidence) -> bool:
+    """Whether a server is far from the ailment of another, and not just below its threshold."""
+    own, other = evidence.figures.get(server), evidence.figures[ailing]
+    if own is None:
+        return cause == Cause.HUNG_DISK  # any server that works is better than that
+    if cause == Cause.HUNG_DISK:
+        return SLOWER * max(own.disk_wait_ms, own.disk.latest_ms) <= other.disk_wait_ms
+    if cause == Cause.SLOW_DISK:
+        return _is_much_faster(own.disk, other.disk)
+    if cause == Cause.SLOW_HOST:
+        return _is_much_faster(own.host, other.host)
+    return True  # the links between the other servers are the standard for a slow network
+
+
+def _is_much_faster(own: Timing, other: Timing) -> bool:
+    """Compare the usual times or the stalls, whichever costs the other server more."""
+    is_faster = SLOWER * own.usual_ms < other.usual_ms and own.stalled_ms <= other.stalled_ms
+    return is_faster or SLOWER * own.stalled_ms < other.stalled_ms
+
+
+@dataclass(frozen=True, slots=True)
+class _Case:
+    """The examination of one server."""
+
+    server: int
+    evidence: Evidence
+    links: Mapping[int, Link]  # each server's ``best_link``
+    earlier: str  # the cause in the last verdict
+    thresholds: Thresholds
+
+    def hung(self) -> Ailment | None:
+        figures = self.evidence.figures.get(self.server, Figures())
+        # Beginning a segment or a term takes several syncs.
+        several_ms = 10 * figures.disk.usual_ms if self.earlier != Cause.HUNG_DISK else 0.0
+        hung_ms = self.thresholds.hung_ms
+        if figures.disk_wait_ms >= hung_ms + min(several_ms, 3 * hung_ms):
+            return Ailment(
+                Cause.HUNG_DISK,
+                f"its disk has not completed a write for {_time(figures.disk_wait_ms)}. Check the "
+                "disk or volume, or replace the server",
+            )
+        wait_ms = self.evidence.waits_ms.get(self.server, 0.0)
+        if wait_ms >= self.thresholds.no_progress_ms + min(several_ms, 3 * hung_ms):
+            return Ailment(
+                Cause.NO_PROGRESS,
+                f"it is behind, and has stored nothing for {_time(wait_ms)}. Check its disk and "
+                "its network, or replace the server",
+            )
+        return None
+
+    def slow(self) -> Ailment | None:
+        # A slow host also delays syncs and probes, so it is examined first.
+        return self._slow_host() or self._slow_disk() or self._slow_network()
+
+    def _part(self, cause: Cause) -> float:
+        """The factor for the thresholds of a cause, which keeps a verdict from flapping."""
+        return RECOVERED_PART if self.earlier == cause else 1.0
+
+    def _stands_out(self, value: float, least: float, others: list[float], cause: Cause) -> bool:
+        """Whether a figure is beyond its threshold, and far beyond the best of ``others``."""
+        return bool(others) and value >= self._part(cause) * max(least, SLOWER * min(others))
+
+    def _others(self, figure: Callable[[Figures], float]) -> list[float]:
+        found = self.evidence.figures.items()
+        return [figure(figures) for server, figures in found if server != self.server]
+
+    def _stalls(self, timing: Timing, others: list[float], cause: Cause) -> str:
+        """Describe the stalls of a server, if they are an ailment."""
+        least_ms, window_ms = self.thresholds.stalled_ms, self.thresholds.stall_window_ms
+        if timing.stalls_recur and self._stands_out(timing.stalled_ms, least_ms, others, cause):
+            return f"has stalled for {_time(timing.stalled_ms)} of the last {_time(window_ms)}"
+        return ""
+
+    def _slow_host(self) -> Ailment | None:
+        host, cause = self.evidence.figures[self.server].host, Cause.SLOW_HOST
+        remedy = "Check the host's load, its limit on processor time, and whether it swaps"
+        others = self._others(lambda figures: figures.loop_delay_ms)
+        if self._stands_out(host.usual_ms, self.thresholds.slow_ms, others, cause):
+            return Ailment(cause, f"it waits {_time(host.usual_ms)} for a processor. {remedy}")
+        stalls = self._stalls(host, self._others(lambda figures: figures.host.stalled_ms), cause)
+        return Ailment(cause, f"its host {stalls}. {remedy}") if stalls else None
+
+    def _slow_disk(self) -> Ailment | None:
+        own, cause = self.evidence.figures[self.server], Cause.SLOW_DISK
+        remedy = "Check the disk's load and its limits on operations, or use a faster one"
+        usual_ms = own.disk.usual_ms - noise_ms(own)
+        # If all disks become slow at once, the others' medians may not show it yet.
+        others = self._others(lambda f: max(f.disk.usual_ms, f.disk.latest_ms, f.disk_wait_ms))
+        if self._stands_out(usual_ms, self.thresholds.slow_ms, others, cause) or (
+            usual_ms >= self._part(cause) * self.thresholds.very_slow_ms
+        ):
+            return Ailment(cause, f"its disk takes {_time(own.disk.usual_ms)} to sync. {remedy}")
+        if noise_ms(own) >= self.thresholds.stall_ms:
+            return None
+        others = self._others(lambda figures: figures.disk.stalled_ms + figures.disk_wait_ms)
+        stalls = self._stalls(own.disk, others, cause)
+        return Ailment(cause, f"its disk {stalls}. {remedy}") if stalls else None
+
+    def _slow_network(self) -> Ailment | None:
+        link, cause = self.links[self.server], Cause.SLOW_NETWORK
+        others = [one for server, one in self.links.items() if server != self.server]
+        noise = noise_ms(self.evidence.figures[self.server])
+        # A server that has always been far away is not ailing.
+        least_ms = max(self.thresholds.slow_link_ms, SLOWER * link.best_ms)
+        trips_ms = [one.round_trip_ms for one in others]
+        if self._stands_out(link.round_trip_ms - noise, least_ms, trips_ms, cause):
+            return Ailment(
+                cause,
+                f"its round trips to the other servers take {_time(link.round_trip_ms)}, and once "
+                f"took {_time(link.best_ms)}. Check its network",
+            )
+        late_parts = [one.late_part for one in others]
+        is_late = self._stands_out(link.late_part, LATE_PART, late_parts, cause)
+        if is_late and noise < self.thresholds.late_probe_ms:
+            return Ailment(
+                cause,
+                f"{link.late_part:.0%} of its round trips to the other servers are delayed. Check "
+                "its network for lost packets",
+            )
+        return None
+
+
+def _time(milliseconds: float) -> str:
+    if milliseconds < 1000:
+        return f"{milliseconds:.0f} ms"
+    return f"{round(milliseconds / 1000, 1):g} s"

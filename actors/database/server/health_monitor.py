@@ -1,0 +1,355 @@
+"""Gathers the figures of a group's servers, has them judged, and acts on the verdict.
+
+The monitor belongs to the server loop. At each *look*, it probes the other members and an idle
+disk, and calls ``judge``. Every server does so, and a new leader therefore knows the verdict at
+once. Only the leader's verdict is shown, logged and announced, and only the leader moves the
+leadership. ``health/DESIGN.md`` has the whole picture.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from math import inf, isclose
+
+from rayft.actors.base import formats
+from rayft.actors.base.addresses import parse_address
+from rayft.actors.base.config import is_loopback
+from rayft.actors.base.logs import log
+from rayft.actors.base.server_notes import ServerNote, is_obstacle
+from rayft.actors.database.health.announcement import GroupHealth
+from rayft.actors.database.health.figures import Choice, Figures, HealthNote, Probe, ProbeReply
+from rayft.actors.database.health.leadership import (
+    Candidate,
+    Patience,
+    Reason,
+    Situation,
+    better_leader,
+    majority_distance_ms,
+    ranking,
+)
+from rayft.actors.database.health.meters import DiskMeter, HostMeter, LinkMeter
+from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
+from rayft.actors.database.health.verdict import Ailment, Evidence, judge
+from rayft.actors.database.server.administration_table import PeerRecord
+from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.election import UNAPPLIED_MAX
+from rayft.actors.raft.messages import Fitness, StepDown, TransferLeadership
+from rayft.actors.raft.quorum import majority
+from rayft.actors.raft.ready import ProgressState, ProgressStatus, RaftStatus, Role
+
+__all__ = ["HealthMonitor", "MonitorPorts", "MonitorSettings"]
+
+# A round trip is announced again when it has changed by this fraction, and by this many ms.
+ANNOUNCED_CHANGE_PART, ANNOUNCED_CHANGE_MS = 0.25, 2.0
+# A follower may need this long for the first large entry under way to it, on a very bad link.
+ENTRY_BYTES_MAX, BAD_LINK_BYTES_PER_MS = 2**20, 100
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MonitorSettings:
+    """The operator's wishes about the leader, and the times that apply."""
+
+    preferred: tuple[int, ...] = ()  # server ids, the most preferred first
+    usual_leader: int = 0  # the server that leads this group if all groups are balanced
+    keeps_leader: bool = False  # the leadership moves only away from a hung server
+    silent_ms: int = 1000  # the time without an answer after which a server counts as down
+    newest_format: int = formats.NEWEST
+    thresholds: Thresholds = THRESHOLDS
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MonitorPorts:
+    """The effects that a monitor needs."""
+
+    clock: Callable[[], float] = float
+    written_bytes: Callable[[], int] = int  # see ``DiskMeter``
+    send: Callable[[int, HealthNote], None] = lambda peer, note: None
+    probe_disk: Callable[[], None] = lambda: None
+    notes: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict  # the followers' other problems
+    is_busy: Callable[[], bool] = bool  # whether write transactions are open on this server
+
+
+@dataclass(slots=True)
+class _Peer:
+    """What has been measured about one incarnation of another member."""
+
+    incarnation: int
+    link: LinkMeter
+    is_on_this_machine: bool
+    figures: Figures = field(default_factory=Figures)
+    heard_ms: float = -inf
+
+
+class HealthMonitor:
+    """Measures and judges the servers of one group, and moves its leadership."""
+
+    def __init__(self, core: RaftCore, settings: MonitorSettings, ports: MonitorPorts) -> None:
+        self._core = core
+        self.settings = settings
+        self._ports = ports
+        self._thresholds = thresholds = settings.thresholds
+        self.host = HostMeter(thresholds)
+        self.disk = DiskMeter(thresholds, self.host, ports.clock, ports.written_bytes)
+        self.due_ms = 0  # when the next look is due
+        # The results of the last look. They are replaced as a whole, so any thread may read them.
+        self.evidence = Evidence({core.server_id: Figures()}, {})
+        self.verdict: Mapping[int, Ailment] = {}
+        self.announcement = GroupHealth()
+        self.distance_ms: float | None = None  # this server's round trip to a majority
+        self._peers: dict[int, _Peer] = {}
+        self._patience = Patience(thresholds)
+        self._fitness = Fitness()
+        self._choice = Choice()
+        self._chosen_term = 0  # the last term that this server led by an operator's choice
+        self._led_term = 0  # the term in which this server leads; 0 if it does not
+        self._first_distance_ms = inf  # its distance when it was elected or chosen
+        self._hung_since_ms = inf
+        # How far each follower that is behind has come, and since when it has been there.
+        self._positions: dict[int, tuple[int, float]] = {}
+
+    # ----------------------------------------------------------------- events
+
+    def on_note(self, sender: int, note: HealthNote, now_ms: float) -> None:
+        """Answer a peer's probe, or record its reply."""
+        own, lost_ms = self.evidence.figures[self._core.server_id], self.host.lost_ms(now_ms)
+        if isinstance(note, Probe):
+            self._ports.send(sender, ProbeReply(note.sent_ms, lost_ms, own, self._choice))
+        elif (peer := self._peers.get(sender)) is not None:
+            peer.figures, peer.heard_ms = note.figures, now_ms
+            self._learn(note.choice)
+            is_loaded = any(figures.writes_much for figures in self.evidence.figures.values())
+            peer.link.replied(note.sent_ms, now_ms, lost_ms + note.lost_ms, is_loaded=is_loaded)
+
+    def note_choice(self, server: int) -> None:
+        """Note that an operator tells this leader to hand over to ``server``, or with 0 to any."""
+        stays = server == self._core.server_id
+        self._learn(Choice(self._choice.number + 1, self._core.term + (not stays), server))
+        if stays:
+            self._first_distance_ms = self._latest_distance_ms()
+
+    def _learn(self, choice: Choice) -> None:
+        if choice > self._choice:
+            self._choice = choice
+            if choice.server == self._core.server_id:
+                # The operator may just have repaired this server, so its past is forgotten.
+                self._patience.start_afresh()
+                for meter in self.host, self.disk, *(peer.link for peer in self._peers.values()):
+                    meter.forget()
+
+    # ----------------------------------------------------------------- looking
+
+    def turn(self, now_ms: int, met: Mapping[int, PeerRecord]) -> None:
+        """Take a look if one is due, or if this server has won or lost the leadership."""
+        core = self._core
+        led_term = core.term if core.role is Role.LEADER else 0
+        if led_term != self._led_term:
+            self._led_term, self._positions = led_term, {}
+            self._patience.end_term(now_ms)
+            self._first_distance_ms, self._hung_since_ms = self._latest_distance_ms(), inf
+        elif now_ms < self.due_ms:
+            return
+        self.due_ms = now_ms + max(int(self._thresholds.look_ms), 1)
+        status = core.status()
+        self._probe(now_ms, met)
+        self.evidence = Evidence(self._figures(now_ms), self._waits_ms(status, now_ms))
+        before, self.verdict = self.verdict, judge(self.evidence, self.verdict, self._thresholds)
+        if not led_term:
+            self.distance_ms = self._distance_ms(core.server_id, self._working(None))
+            self._tell_core(())
+            return
+        answering = {core.server_id} | {p.peer for p in status.progress if self._is_up(p, now_ms)}
+        situation = self._situation(status, met, self._working(answering), now_ms)
+        self.distance_ms = situation.leader.distance_ms
+        self._tell_core(tuple(candidate.server for candidate in ranking(situation)))
+        self._log_changes(before, answering)
+        self._update_announcement(answering)
+        if not status.transferring_to:
+            self._move(situation, answering, now_ms)
+
+    def _probe(self, now_ms: int, met: Mapping[int, PeerRecord]) -> None:
+        if self.disk.is_idle(now_ms):
+            self._ports.probe_disk()
+        earlier, self._peers = self._peers, {}
+        for server in self._core.membership.ids:
+            known = met.get(server)
+            if server == self._core.server_id or known is None:
+                continue
+            if min(known.format, self.settings.newest_format) < formats.HEALTH_FIGURES:
+                continue
+            peer = earlier.get(server)
+            if peer is None or peer.incarnation != known.incarnation:
+                link = LinkMeter(self._thresholds)
+                peer = _Peer(known.incarnation, link, _is_loopback(known.place.address))
+            self._peers[server] = peer
+            if peer.link.starts_probe(now_ms):
+                self._ports.send(server, Probe(now_ms))
+
+    def _figures(self, now_ms: int) -> dict[int, Figures]:
+        oldest_ms = now_ms - self._thresholds.report_age_ms_max
+        peers = {server: peer for server, peer in self._peers.items() if peer.heard_ms >= oldest_ms}
+        # Between the servers of one machine there is no network, so a probe only measures the load.
+        links = {
+            server: link
+            for server, peer in peers.items()
+            if not peer.is_on_this_machine and (link := peer.link.read(now_ms))
+        }
+        disk, disk_wait_ms, writes_much = self.disk.read(now_ms)
+        own = Figures(disk, disk_wait_ms, *self.host.read(now_ms), links, writes_much)
+        return {self._core.server_id: own} | {server: one.figures for server, one in peers.items()}
+
+    def _waits_ms(self, status: RaftStatus, now_ms: int) -> dict[int, float]:
+        """For how long each follower that answers and is behind has made no progress."""
+        awake_ms = now_ms - self.host.lost_ms(now_ms)
+        earlier, self._positions, waits_ms = self._positions, {}, {}
+        for seen in status.progress:
+            # A snapshot may take long to write and to load, and has a note of its own.
+            is_waited_for = seen.state is not ProgressState.SNAPSHOT and self._is_up(seen, now_ms)
+            if is_waited_for and seen.match_index < status.last_index:
+                position, since_ms = earlier.get(seen.peer, (None, awake_ms))
+                since_ms = since_ms if position == seen.match_index else awake_ms
+                self._positions[seen.peer] = seen.match_index, since_ms
+                sending_ms = min(seen.inflight_bytes, ENTRY_BYTES_MAX) / BAD_LINK_BYTES_PER_MS
+                waits_ms[seen.peer] = max(awake_ms - since_ms - sending_ms, 0.0)
+        return waits_ms
+
+    def _is_up(self, seen: ProgressStatus, now_ms: int) -> bool:
+        return now_ms - seen.heard_ms <= self.settings.silent_ms
+
+    def _hung(self) -> frozenset[int]:
+        return frozenset(server for server, ailment in self.verdict.items() if ailment.is_hung)
+
+    def _working(self, answering: set[int] | None) -> set[int]:
+        """The voters that count for a majority. Without ``answering``, those that report."""
+        present = self.evidence.figures.keys() if answering is None else answering
+        return (set(self._core.membership.voters) & present) - self._hung()
+
+    def _distance_ms(self, server: int, working: set[int]) -> float | None:
+        links = [self.evidence.link(server, other) for other in working - {server}]
+        trips_ms = [link.round_trip_ms if link else None for link in links]
+        return majority_distance_ms(trips_ms, len(self._core.membership.voters))
+
+    def _latest_distance_ms(self) -> float:
+        """This server's distance by the last probes, which show a change seconds before a link."""
+        others = self._working(None) & self._peers.keys()
+        trips_ms = [self._peers[other].link.latest_ms for other in others]
+        distance_ms = majority_distance_ms(trips_ms, len(self._core.membership.voters))
+        return inf if distance_ms is None else distance_ms
+
+    def _tell_core(self, successors: tuple[int, ...]) -> None:
+        fitness = Fitness(successors, self._hung(), self._core.server_id in self.verdict)
+        if fitness != self._fitness:
+            self._fitness = fitness
+            self._core.step(fitness)
+
+    # ----------------------------------------------------------------- the leader's part
+
+    def _situation(
+        self, status: RaftStatus, met: Mapping[int, PeerRecord], working: set[int], now_ms: int
+    ) -> Situation:
+        membership, own = status.membership, status.server_id
+        preferred, notes = self.settings.preferred, self._ports.notes()
+
+        def candidate(server: int, is_current: bool) -> Candidate:
+            return Candidate(
+                server,
+                is_current,
+                has_problem=any(map(is_obstacle, notes.get(server, ()))),
+                preference=preferred.index(server) if server in preferred else len(preferred),
+                distance_ms=self._distance_ms(server, working),
+                is_usual=server == self.settings.usual_leader,
+                has_failed=server == self._patience.tried,
+            )
+
+        def is_current(seen: ProgressStatus) -> bool:
+            known = met.get(seen.peer, PeerRecord())
+            return (
+                seen.state is ProgressState.REPLICATE
+                and self._is_up(seen, now_ms)
+                and known.alive
+                and max(status.commit_index - seen.match_index, known.unapplied) <= UNAPPLIED_MAX
+            )
+
+        able = set(membership.voters) - set(membership.witnesses)
+        others = [candidate(p.peer, is_current(p)) for p in status.progress if p.peer in able]
+        if self._choice.term == status.term and self._choice.server in (0, own):
+            self._chosen_term = status.term
+        chosen_at_ms = self._first_distance_ms if self._chosen_term == status.term else None
+        return Situation(
+            candidate(own, True),
+            others,
+            self.evidence,
+            self.verdict,
+            chosen_at_ms,
+            self._thresholds,
+        )
+
+    def _move(self, situation: Situation, answering: set[int], now_ms: int) -> None:
+        core, membership = self._core, self._core.membership
+        could_elect = len(self._working(answering)) >= majority(len(membership.voters))
+        is_hung = core.server_id in self._hung() and could_elect
+        self._hung_since_ms = min(self._hung_since_ms, now_ms) if is_hung else inf
+        if now_ms - self._hung_since_ms >= self._thresholds.resign_ms:
+            core.step(StepDown())
+            log.error("stepping down, because this server is hung and nobody has taken over")
+            return
+        move = better_leader(situation) if could_elect else None
+        if move and self.settings.keeps_leader and move.reason is not Reason.HUNG:
+            move = None
+        is_busy = move is not None and self._ports.is_busy()
+        if self._patience.is_due(move, now_ms, is_busy=is_busy) and move:
+            core.step(TransferLeadership(NOBODYS_TOKEN, move.server))
+            log.warning("transferring the leadership", server=move.server, reason=str(move.reason))
+
+    def _log_changes(self, before: Mapping[int, Ailment], answering: set[int]) -> None:
+        for server, ailment in self.verdict.items():
+            if server not in before or before[server].cause != ailment.cause:
+                cause, text = str(ailment.cause), ailment.text
+                log.warning("a server is unhealthy", server=server, cause=cause, reason=text)
+        for server in (before.keys() - self.verdict.keys()) & answering:
+            log.info("a server has recovered", server=server, cause=str(before[server].cause))
+
+    def _update_announcement(self, answering: set[int]) -> None:
+        told, voters = self.announcement, self._core.membership.voters
+        ailments = {
+            server: old if (old := told.ailments.get(server)) and old.cause == new.cause else new
+            for server, new in self.verdict.items()
+        }
+        needed = majority(len(voters))
+        is_blocked = len(self._working(answering)) < needed <= len(answering.intersection(voters))
+        round_trips_ms: dict[int, dict[int, float]] = {}
+        for server, figures in self.evidence.figures.items():
+            old_ms = told.round_trips_ms.get(server, {})
+            round_trips_ms[server] = {
+                peer: _steadied(link.round_trip_ms, old_ms.get(peer, inf))
+                for peer, link in figures.links.items()
+            }
+        self.announcement = GroupHealth(self._led_term, ailments, is_blocked, round_trips_ms)
+
+    # ----------------------------------------------------------------- for SHOW STORAGE INFO
+
+    def storage_items(self) -> list[tuple[str, float]]:
+        """This server's figures, in seconds. Any thread may ask."""
+        evidence = self.evidence
+        own = evidence.figures[self._core.server_id]
+        items_ms = {
+            "sync_seconds": own.disk.usual_ms,
+            "sync_wait_seconds": own.disk_wait_ms,
+            "loop_delay_seconds": own.loop_delay_ms,
+            "majority_round_trip_seconds": self.distance_ms or 0.0,
+            "replication_wait_seconds": max(evidence.waits_ms.values(), default=0.0),
+        }
+        return [(item, round(value / 1000, 4)) for item, value in items_ms.items()]
+
+
+def _steadied(new_ms: float, old_ms: float) -> float:
+    is_close = isclose(new_ms, old_ms, rel_tol=ANNOUNCED_CHANGE_PART, abs_tol=ANNOUNCED_CHANGE_MS)
+    return old_ms if is_close else new_ms
+
+
+def _is_loopback(address: str) -> bool:
+    try:
+        return is_loopback(parse_address(address, "rpc_port")[0])
+    except ValueError:  # the server has announced no address
+        return False

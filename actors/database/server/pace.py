@@ -1,0 +1,47 @@
+"""A thread that sleeps again and again, and tells a ``HostMeter`` how late it wakes up.
+
+Every thread of the server, the loop included, suffers the same delays. They have two kinds of
+causes. The host may not run the process, because it is overloaded, throttled or suspended. Or the
+server's own work holds the interpreter's lock, and would do so on any other host, too. A thread
+that waits for that lock wakes up at each switch interval, which tells the two apart.
+"""
+
+from __future__ import annotations
+
+import random
+import resource
+import sys
+import threading
+import time
+
+from rayft.actors.base.clock import server_clock
+from rayft.actors.database.health.meters import HostMeter
+
+__all__ = ["keep_pace"]
+
+# The length of a sleep varies, or it might always end in the same phase of a host's throttling.
+SLEEP_SECONDS = 0.04, 0.12
+# A delay is the server's own if the process has used a processor for this fraction of it, or if
+# this thread has run once in each such interval. Sleeping and being stopped cost a few switches.
+WORKING_PART = 0.25
+SWITCH_INTERVAL_SECONDS_MAX = 0.02
+IDLE_SWITCHES_MAX = 4
+
+
+def keep_pace(meter: HostMeter, stopping: threading.Event) -> None:
+    """Measure until ``stopping`` is set."""
+    while not stopping.is_set():
+        seconds = random.uniform(*SLEEP_SECONDS)  # noqa: S311  # no secret
+        due, used, switches = server_clock() + seconds, time.process_time(), _switches()
+        meter.sleeps_until(due * 1000)
+        time.sleep(seconds)
+        now, switches = server_clock(), _switches() - switches - IDLE_SWITCHES_MAX
+        has_computed = time.process_time() - used >= WORKING_PART * (now - due + seconds)
+        has_waited_for_lock = switches * SWITCH_INTERVAL_SECONDS_MAX >= now - due
+        meter.woke(now * 1000, was_working=has_computed or has_waited_for_lock)
+
+
+def _switches() -> int:
+    """How often this thread has gone to sleep. Only Linux counts that for a single thread."""
+    who = resource.RUSAGE_THREAD if sys.platform == "linux" else resource.RUSAGE_SELF
+    return resource.getrusage(who).ru_nvcsw
