@@ -24,6 +24,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import ExitStack
 from functools import partial
 from glob import glob
+from itertools import permutations
 from pathlib import Path
 from types import TracebackType
 
@@ -315,6 +316,12 @@ class Rig:
     def set_links(self, links: Mapping[tuple[int, int], Link]) -> None:
         """How packets fare from one host to another, by (from, to); all others arrive at once."""
         self.network.set_links(links)
+
+    def set_distance(self, round_trip_ms: float, mbit_per_second: float = 0.0) -> None:
+        """Put all hosts but the client's that far apart. A bandwidth of 0 means no limit."""
+        link = Link(delay_ms=round_trip_ms / 2, mbit_per_second=mbit_per_second)
+        numbers = [host.number for host in self.hosts]
+        self.set_links(dict.fromkeys(permutations(numbers, 2), link))
 
     def heal(self) -> None:
         self.network.heal()

@@ -65,7 +65,7 @@ class Network:
         self.subnet = _free_subnet()
         self._bridge = f"rayft{self.subnet}"
         self._hosts: list[int] = []
-        self._by_wire: set[tuple[int, int]] = set()
+        self.links: Mapping[tuple[int, int], Link] = {}  # as they were last set
         # Else a bridge takes the hardware address of a cable, and changes it when that is removed.
         _ip("link", "add", self._bridge, "address", self._card(MACHINE), "type", "bridge")
         _disable_ipv6(self._bridge)
@@ -109,7 +109,7 @@ class Network:
         _ip("-n", there, "link", "set", "eth0", "up")
         self._tell({"open": there, "host": host})
         _ip("-n", there, "link", "set", DEVICE, "up")
-        for source, target in sorted(self._by_wire):
+        for source, target in sorted(self.links):
             if source == host:
                 self._route("add", source, target)
         # A host may be answered by the cable when it has asked by the wire.
@@ -144,12 +144,12 @@ class Network:
     def set_links(self, links: Mapping[tuple[int, int], Link]) -> None:
         """How packets fare from one host to another, by (from, to); all others go by cable."""
         self._tell({"links": [link.as_list(*ends) for ends, link in links.items()]})
-        there = {pair for pair in links.keys() | self._by_wire if pair[0] in self._hosts}
-        for source, target in sorted(there - self._by_wire):
+        there = {pair for pair in links.keys() | self.links.keys() if pair[0] in self._hosts}
+        for source, target in sorted(there - self.links.keys()):
             self._route("add", source, target)
         for source, target in sorted(there - links.keys()):
             self._route("del", source, target)
-        self._by_wire = set(links)
+        self.links = dict(links)
 
     def cut(self, some: Iterable[int], others: Iterable[int], ways: str = "both") -> None:
         """Cut the links between two groups. ``ways``: both, "out" of some, or "in" to some."""

@@ -97,6 +97,20 @@ def test_a_delayed_packet_is_not_there_yet(monkeypatch: pytest.MonkeyPatch) -> N
     assert len(wire.arrived(2)) == 1
 
 
+def test_a_throttled_link_spaces_packets_and_has_a_queue(monkeypatch: pytest.MonkeyPatch) -> None:
+    now = 100.0
+    monkeypatch.setattr(time, "monotonic", lambda: now)
+    wire = Ends()
+    wire.obey({"links": [Link(mbit_per_second=0.2).as_list(1, 2)]})
+    for _ in range(5):
+        wire.carry(1, packet(1, 2, bytes(480)))  # takes 20 ms
+    arrived = []
+    for _ in range(5):
+        now += 0.021
+        arrived.append(len(wire.arrived(2)))
+    assert arrived == [1, 1, 1, 0, 0]
+
+
 @pytest.mark.cluster
 @pytest.mark.skipif(bool(why_not()), reason=why_not() or "possible")
 def test_hosts_hear_one_another_until_they_are_cut_off(tmp_path: Path) -> None:

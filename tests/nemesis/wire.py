@@ -1,4 +1,4 @@
-"""A bad wire between network namespaces: delays, loses and swallows packets. Needs root and Linux.
+"""A bad wire between network namespaces: delays, throttles and loses packets. Needs root and Linux.
 
     python -m tests.nemesis.wire
 
@@ -12,8 +12,8 @@ Commands come as JSON lines on the standard input, each answered by a line ``ok`
 
     {"open": "namespace", "host": 3}        a host's device, made here, named ``DEVICE``
     {"close": 3}                            the host is gone, and its device with it
-    {"links": [[1, 2, 30.0, 5.0, 0.02]]}    from, to, delay ms, jitter ms, share lost; all links of
-                                            the wire. What takes none of them is swallowed.
+    {"links": [[1, 2, 30, 5, 0.02, 50]]}    from, to, delay ms, jitter ms, share lost, Mbit/s; all
+                                            links of the wire. What takes none of them is swallowed.
 
 The process ends with its standard input, and its devices with it.
 """
@@ -36,6 +36,7 @@ from typing import Any
 DEVICE = "wire0"
 QUEUE_MAX = 20_000  # packets under way; more are lost, as by any switch
 PACKET_BYTES_MAX = 65_536
+QUEUE_SECONDS = 0.05  # a throttled link loses the packets that would wait longer for their turn
 
 _CLONE_NEWNET = 0x40000000  # sched.h
 _TUNSETIFF = 0x400454CA  # linux/if_tun.h
@@ -50,9 +51,10 @@ class Link:
     delay_ms: float = 0.0
     jitter_ms: float = 0.0  # on top of the delay, even distribution: packets overtake one another
     loss: float = 0.0  # share that is lost
+    mbit_per_second: float = 0.0  # 0 for no limit
 
     def as_list(self, source: int, target: int) -> list[float]:
-        return [source, target, self.delay_ms, self.jitter_ms, self.loss]
+        return [source, target, self.delay_ms, self.jitter_ms, self.loss, self.mbit_per_second]
 
 
 class Wire:
@@ -63,6 +65,7 @@ class Wire:
         self._hosts: dict[int, int] = {}  # host by file
         self._links: dict[tuple[int, int], Link] = {}
         self._under_way: list[tuple[float, int, int, bytes]] = []  # due, number, to host, packet
+        self._busy_until: dict[tuple[int, int], float] = {}  # when a link has sent its queue
         self._count = 0
         self._libc = ctypes.CDLL(None, use_errno=True)
 
@@ -116,7 +119,14 @@ class Wire:
             link = self._links.get((source, target))
             if link is None or random.random() < link.loss or len(self._under_way) > QUEUE_MAX:
                 continue
-            due = now + (link.delay_ms + random.random() * link.jitter_ms) / 1000
+            sent = now
+            if link.mbit_per_second:
+                turn = max(now, self._busy_until.get((source, target), now))
+                if turn > now + QUEUE_SECONDS:
+                    continue
+                sent = turn + 8 * len(packet) / (link.mbit_per_second * 1e6)
+                self._busy_until[source, target] = sent
+            due = sent + (link.delay_ms + random.random() * link.jitter_ms) / 1000
             self._count += 1
             heapq.heappush(self._under_way, (due, self._count, target, packet))
 
