@@ -411,7 +411,23 @@ class RaftConfig:
     log_size_snapshot_threshold: int
     # The read lease in milliseconds. For this time after confirming the leader, a majority elects
     # no other one, so reads need no confirmation (``raft/lease.py``). With 0, each read needs one.
-    read_lease: int = READ_LEASE_MS
+    # None stands for the default, which follows the round trip between the servers.
+    read_lease: int | None = None
+
+    @property
+    def read_lease_ms(self) -> int:
+        """The read lease between near hosts."""
+        return READ_LEASE_MS if self.read_lease is None else self.read_lease
+
+    @property
+    def read_lease_max_ms(self) -> int:
+        """The limit up to which the lease grows between distant hosts; 0 if it is fixed.
+
+        It is below the election timeout, so a lease never delays the election after a lost host.
+        """
+        if self.read_lease is not None:
+            return 0
+        return min(self.election_timeout_min * 3 // 4, READ_LEASE_MS_MAX)
 
     def validate(self, file: str = "raft configuration") -> None:
         """Check each value, and then the relations between them.
@@ -446,7 +462,8 @@ class RaftConfig:
             )
             remedy = f"set it to at least {high}; 20000 is usual"
             raise ConfigurationError(file, "replication_timeout", message, remedy)
-        _check_lease(file, self.read_lease)
+        if self.read_lease is not None:
+            _check_lease(file, self.read_lease)
 
 
 _KEYS = tuple(field.name for field in fields(RaftConfig))
@@ -486,7 +503,8 @@ def _check_time_ms(file: str, name: str, value: Any) -> None:
 def _check_lease(file: str, value: Any) -> None:
     remedy = (
         f"write a whole number of milliseconds from 0 to {READ_LEASE_MS_MAX}; {READ_LEASE_MS} is "
-        "usual, and 0 lets a majority confirm each read"
+        "usual, and 0 lets a majority confirm each read. Without the key, the lease follows the "
+        "round trip between the servers"
     )
     _check_whole(file, "read_lease", value, remedy)
     if not 0 <= value <= READ_LEASE_MS_MAX:
@@ -525,6 +543,7 @@ def parse_raft(text: str, file: str = "raft configuration") -> RaftConfig:
             raise ConfigurationError(file, name, "this key is missing", remedy)
     config = RaftConfig(**document)
     config.validate(file)
+    _check_lease(file, document.get("read_lease", 0))  # a null does not stand for the default
     return config
 
 

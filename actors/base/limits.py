@@ -177,7 +177,7 @@ STALE_SECONDS_MAX = 5.0
 APPLY_WAIT_SECONDS_MAX = 0.25
 # The default duration of the leader's read lease. After a heartbeat round has confirmed the leader,
 # followers elect no other one for this time, so dozens of reads can skip their own rounds. The
-# lease delays a failover by at most this time.
+# lease delays a failover by at most this time. Between distant hosts the default lease is longer.
 READ_LEASE_MS = 50
 READ_LEASE_MS_MAX = 1_000
 # How long a gateway keeps telling other servers that its stalled server is alive. The server then

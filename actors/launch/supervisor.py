@@ -399,7 +399,9 @@ class Supervisor:
             heartbeat_interval_ms=raft.heartbeat_interval,
             replication_timeout_ms=raft.replication_timeout,
             log_size_snapshot_threshold=raft.log_size_snapshot_threshold,
-            read_lease_ms=raft.read_lease,
+            read_lease_ms=raft.read_lease_ms,
+            # Servers on one machine are never distant, and need not wait for a lease at a start.
+            read_lease_max_ms=raft.read_lease_max_ms if plan.channel_port else 0,
             queries=self._plan.queries,
             channel_port=plan.channel_port,
             preferred_leaders=self._plan.preferred_leaders,

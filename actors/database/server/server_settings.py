@@ -39,3 +39,5 @@ class ServerSettings:
     group: int = 0  # see ``groups/DESIGN.md``
     usual_leader: int = 0  # who leads the group if the groups are balanced; 0 for nobody
     keeps_leader: bool = False  # see ``--keep_leader``
+    # The limit up to which the lease grows between distant hosts; 0 if the lease is fixed.
+    read_lease_max_ms: int = 0

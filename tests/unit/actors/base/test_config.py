@@ -28,7 +28,7 @@ from rayft.actors.base.config import (
 )
 
 ROOT = Path(__file__).parents[4]
-SEED = dataclasses.asdict(SEED_RAFT)
+SEED = dataclasses.asdict(SEED_RAFT) | {"read_lease": 50}
 THREE: list[Any] = [[1, "1.0.0.1", 7001], [2, "2.0.0.2", 7002], [3, "3.0.0.3", 7003]]
 
 
@@ -290,6 +290,13 @@ def test_the_lease_is_a_key_of_later_versions_and_may_be_missing() -> None:
     assert parse_raft(raft_without("read_lease"), "r.json") == SEED_RAFT
 
 
+def test_only_the_default_lease_may_grow() -> None:
+    assert (SEED_RAFT.read_lease_ms, SEED_RAFT.read_lease_max_ms) == (50, 562)
+    for fixed in (0, 50):
+        config = parse_raft(raft_with(read_lease=fixed), "r.json")
+        assert (config.read_lease_ms, config.read_lease_max_ms) == (fixed, 0)
+
+
 @pytest.mark.parametrize("key", [key for key in SEED if key != "read_lease"])
 def test_raft_key_missing(key: str) -> None:
     with pytest.raises(ConfigurationError) as caught:
@@ -450,7 +457,7 @@ class TestFiles:
 
 
 def test_byte_order_mark_is_taken(tmp_path: Path) -> None:
-    (tmp_path / "r.json").write_text(raft_with(), encoding="utf-8-sig")
+    (tmp_path / "r.json").write_text(raft_without("read_lease"), encoding="utf-8-sig")
     assert load_raft(tmp_path / "r.json") == SEED_RAFT
 
 
