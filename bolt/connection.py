@@ -76,6 +76,7 @@ from rayft.bolt.states import (
     initial,
 )
 from rayft.bolt.versions import COLUMNS_PATCH, PREFERENCE, PROTOCOLS, Dialect, Protocol
+from rayft.graph import gql
 
 __all__ = ["ServerConnection"]
 
@@ -281,7 +282,7 @@ class ServerConnection:
                 tag = request_tag(body, self._protocol)
                 if not error.sends_failure or self._state not in INTERRUPTIBLE:
                     raise
-                self._in_flight = InvalidRequest(tag, error.code, error.message)
+                self._in_flight = InvalidRequest(tag, error.code, error.message, error.diagnostics)
                 return self._in_flight
         except RemoteProtocolError as error:
             raise self._defunct(error) from None
@@ -299,7 +300,10 @@ class ServerConnection:
             self._in_flight = IgnoredRequest(tag)
             return self._in_flight
         if tag is not RequestTag.GOODBYE:
-            raise RemoteProtocolError(f"{tag.name} is not allowed in state {self._state.value}")
+            raise RemoteProtocolError(
+                f"{tag.name} is not allowed in state {self._state.value}",
+                diagnostics=gql.INVALID_SERVER_STATE,
+            )
         goodbye = decode_request(body, self._protocol, self._limits)
         self._discard_rest()
         return goodbye
@@ -499,7 +503,8 @@ class ServerConnection:
     def _defunct(self, error: RemoteProtocolError) -> RemoteProtocolError:
         """Mark the connection DEFUNCT, and set ``error.farewell`` to any FAILURE to send."""
         if self._state is not States.HANDSHAKE and error.sends_failure:
-            error.farewell = encode_message(Failure(error.code, error.message), self.dialect)
+            failure = Failure(error.code, error.message, diagnostics=error.diagnostics)
+            error.farewell = encode_message(failure, self.dialect)
         self._clean = False
         self._discard_rest()
         return error
@@ -533,7 +538,9 @@ def _name(response: Response) -> str:
 
 def _not_open(qid: int) -> RequestError:
     return RequestError(
-        f"there is no open result with qid {qid}", code=status.REQUEST_INVALID_FORMAT
+        f"there is no open result with qid {qid}",
+        code=status.REQUEST_INVALID_FORMAT,
+        diagnostics=gql.NO_OPEN_RESULT,
     )
 
 

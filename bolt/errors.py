@@ -19,6 +19,7 @@ whoever would carry it out, or, for ``EncodingError``, before the bytes of an an
 from __future__ import annotations
 
 from rayft.bolt import status
+from rayft.graph import gql
 
 __all__ = [
     "BoltError",
@@ -38,8 +39,11 @@ class BoltError(Exception):
 
     code = status.UNKNOWN_ERROR
 
-    def __init__(self, message: str, *, code: str | None = None) -> None:
+    def __init__(
+        self, message: str, *, code: str | None = None, diagnostics: gql.Diagnostics = gql.DEFAULT
+    ) -> None:
         super().__init__(message)
+        self.diagnostics = diagnostics
         self.message = message
         if code is not None:
             self.code = code
@@ -57,8 +61,15 @@ class RemoteProtocolError(BoltError):
     # just closes it, which drivers treat as a lost connection and not as an error in the program.
     sends_failure = True
 
-    def __init__(self, message: str, *, code: str | None = None, farewell: bytes = b"") -> None:
-        super().__init__(message, code=code)
+    def __init__(
+        self,
+        message: str,
+        *,
+        code: str | None = None,
+        farewell: bytes = b"",
+        diagnostics: gql.Diagnostics = gql.DEFAULT,
+    ) -> None:
+        super().__init__(message, code=code, diagnostics=diagnostics)
         self.farewell = farewell
 
 

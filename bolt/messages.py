@@ -19,6 +19,7 @@ from rayft.bolt.errors import PackStreamError, RequestError, UnknownRequestError
 from rayft.bolt.limits import Limits
 from rayft.bolt.packstream import unpack_message, unpack_run
 from rayft.bolt.versions import Protocol
+from rayft.graph import gql
 
 __all__ = [
     "NEED_DATA",
@@ -256,6 +257,7 @@ class InvalidRequest:
     tag: RequestTag
     code: str
     message: str
+    diagnostics: gql.Diagnostics = gql.DEFAULT
 
 
 @dataclass(frozen=True, slots=True)
@@ -306,6 +308,7 @@ class Failure:
     code: str
     message: str
     detail: str = ""
+    diagnostics: gql.Diagnostics = gql.DEFAULT  # sent from Bolt 5.7 on
 
 
 @dataclass(frozen=True, slots=True)
@@ -405,7 +408,10 @@ def _fields(tag: RequestTag, expected: str) -> RequestError:
 
 def _arity(fields: list[Any], count: int, tag: RequestTag) -> None:
     if len(fields) != count:
-        raise PackStreamError(f"a {tag.name} message needs {count} fields, not {len(fields)}")
+        raise PackStreamError(
+            f"a {tag.name} message needs {count} fields, not {len(fields)}",
+            diagnostics=gql.WRONG_NUMBER_OF_FIELDS,
+        )
 
 
 def _map(value: Any, tag: RequestTag) -> dict[str, Any]:

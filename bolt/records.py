@@ -119,7 +119,9 @@ def encode_message(message: Success | Failure | Ignored, dialect: Dialect) -> by
         return frame(_SUCCESS + packer_for(dialect).pack(message.metadata))
     if type(message) is Failure:
         if dialect.gql_failures:
-            metadata = gql_failure(message.code, message.message, message.detail)
+            metadata = gql_failure(
+                message.code, message.message, message.detail, message.diagnostics
+            )
         else:
             metadata = {"code": message.code, "message": message.message}
         if message.detail:

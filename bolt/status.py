@@ -23,10 +23,10 @@ official drivers share for retries.
 
 from __future__ import annotations
 
-import re
 from typing import Any
 
 from rayft.bolt.gql_errors import MEANINGS, chain
+from rayft.graph import gql
 
 __all__ = [
     "AUTHENTICATION_RATE_LIMIT",
@@ -269,32 +269,21 @@ _CAUSES: dict[str, tuple[str, str]] = {
 }
 
 
-# All arithmetic errors share one Neo4j code, so the start of the message selects the GQLSTATUS.
-_ARITHMETIC: dict[str, tuple[str, str]] = {
-    "/ by zero": ("22012", "division by zero"),
-    "integer overflow": ("22003", "numeric value out of range"),
-}
-
-
-# Matches the position in a statement that an error message reports.
-_PLACE = re.compile(r"\(line (\d+), column (\d+) \(offset: (\d+)\)\)")
-
-
-def gql_failure(code: str, message: str, detail: str = "") -> dict[str, Any]:
+def gql_failure(
+    code: str, message: str, detail: str = "", diagnostics: gql.Diagnostics = gql.DEFAULT
+) -> dict[str, Any]:
     """Build FAILURE's metadata for Bolt 5.7 and later. ``detail`` is openCypher's error name."""
     classification = {"ClientError": "CLIENT_ERROR", "TransientError": "TRANSIENT_ERROR"}.get(
         code.split(".")[1] if code.count(".") == 3 else "", "DATABASE_ERROR"
     )
     status = GQL_STATUSES.get(code, _UNEXPECTED)
-    if code == _ARITHMETIC_ERROR:
-        status = _ARITHMETIC.get(message.partition(":")[0], status)
-    general, particular = chain(code, message, detail)
+    general, particular = chain(code, detail, diagnostics)
     if general:
         status = (general, MEANINGS[general])
     cause = (particular, MEANINGS[particular]) if particular else _CAUSES.get(detail)
     record: dict[str, Any] = {"_classification": classification}
-    if (place := _PLACE.search(message)) is not None:
-        line, column, offset = map(int, place.groups())
+    if diagnostics.position is not None:
+        line, column, offset = diagnostics.position
         record["_position"] = {"offset": offset, "line": line, "column": column}
     failure = {"neo4j_code": code} | _described(status, message, record)
     if cause is not None:

@@ -7,7 +7,9 @@
     │   ├── CypherSyntaxError        the text cannot be parsed
     │   └── CypherSemanticError      it parses, but means nothing (undefined variable, ...)
     ├── CypherTypeError              a value has the wrong type at run time
+    │   └── NestedValueError         only a database with nested properties can store it
     ├── CypherArgumentError          a value is out of range, a parameter is missing
+    │   └── InvalidOffsetError       a UTC offset is out of range, or does not fit its time zone
     ├── ConstraintError              a constraint would be broken; nothing was done
     │   ├── RequiredPropertyError    a property is missing or of a wrong type, whatever others do
     │   │   └── GraphTypeError       a label is missing, or a closed schema lacks a name
@@ -24,8 +26,9 @@ where there is a network, so they are a matter of ``rayft.actors.base.errors``.
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
+from rayft.graph import gql
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
 
 __all__ = [
@@ -41,7 +44,9 @@ __all__ = [
     "ErrorText",
     "GraphError",
     "GraphTypeError",
+    "InvalidOffsetError",
     "LimitError",
+    "NestedValueError",
     "RequiredPropertyError",
     "SchemaError",
     "too_large",
@@ -105,18 +110,40 @@ class ErrorText(NamedTuple):
 
 
 class GraphError(Exception):
-    """Base of all engine errors. ``code`` is a Neo4j status code."""
+    """Base of all engine errors. ``code`` is a Neo4j status code.
+
+    ``entity`` is the node or relationship that refused a write, such as ``("node", 5)``.
+    """
 
     code = "Neo.DatabaseError.Statement.ExecutionFailed"
-    _parts: tuple[str, ...] = ()  # a plain tuple, which older releases can unpickle
+    entity: tuple[str, int] | None = None
+    # These are plain tuples, which older releases can unpickle.
+    _parts: tuple[str, ...] = ()
+    _diagnostics: tuple[Any, ...] = ()
 
-    def __init__(self, message: str | ErrorText, *, code: str | None = None) -> None:
+    def __init__(
+        self,
+        message: str | ErrorText,
+        *,
+        code: str | None = None,
+        diagnostics: gql.Diagnostics = gql.DEFAULT,
+        entity: tuple[str, int] | None = None,
+    ) -> None:
         self.message = str(message)
         super().__init__(self.message)
         if isinstance(message, ErrorText):
             self._parts = tuple(message)
         if code is not None:
             self.code = code
+        if diagnostics != gql.DEFAULT:
+            self._diagnostics = tuple(diagnostics)
+        if entity is not None:
+            self.entity = entity
+
+    @property
+    def diagnostics(self) -> gql.Diagnostics:
+        """The error's GQLSTATUS, and its position in the statement."""
+        return gql.Diagnostics(*self._diagnostics)
 
     @property
     def parts(self) -> ErrorText | None:
@@ -135,8 +162,15 @@ class CypherError(GraphError):
 
     code = "Neo.ClientError.Statement.SyntaxError"
 
-    def __init__(self, message: str, *, detail: str = "", code: str | None = None) -> None:
-        super().__init__(message, code=code)
+    def __init__(
+        self,
+        message: str,
+        *,
+        detail: str = "",
+        code: str | None = None,
+        diagnostics: gql.Diagnostics = gql.DEFAULT,
+    ) -> None:
+        super().__init__(message, code=code, diagnostics=diagnostics)
         self.detail = detail
 
 
@@ -154,10 +188,18 @@ class CypherTypeError(GraphError):
     code = "Neo.ClientError.Statement.TypeError"
 
 
+class NestedValueError(CypherTypeError):
+    """A map or a nested list is to be stored in a database without the option for such values."""
+
+
 class CypherArgumentError(GraphError):
     """A value has the right type but is invalid for the operation, or a parameter is missing."""
 
     code = "Neo.ClientError.Statement.ArgumentError"
+
+
+class InvalidOffsetError(CypherArgumentError):
+    """A UTC offset is out of range, or does not fit its value or time zone."""
 
 
 class ConstraintError(GraphError):

@@ -375,7 +375,11 @@ class BatchedStatement:
         if self.batches and (parts := error.parts) is not None:
             cause = parts.cause.rstrip(",.")
             message = str(ErrorText(f"{cause}.", parts.remedy, "Earlier batches stay committed."))
-        return GraphError(f"{message} (Transactions committed: {self.batches})", code=error.code)
+        return GraphError(
+            f"{message} (Transactions committed: {self.batches})",
+            code=error.code,
+            diagnostics=error.diagnostics,
+        )
 
     def result(self) -> Result:
         """The statement's result, after the last step."""

@@ -6,12 +6,12 @@ has made it. So these checks cover all of them. A kind of step that is not known
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple, Self
 
 import numpy as np
 
+from rayft.graph import gql
 from rayft.graph.errors import (
     ConflictError,
     ConnectedNodeError,
@@ -33,7 +33,6 @@ from rayft.graph.values.vector import IntArray, Vector
 __all__ = ["CheckedWrites", "forbidden"]
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
-_TAKEN = re.compile(r"(Node|Relationship)\((\d+)\) already exists")
 _CREATION_FAILED = "Neo.DatabaseError.Schema.ConstraintCreationFailed"
 
 
@@ -256,14 +255,17 @@ class CheckedWrites:
             for hidden in unseen[alive(unseen)][:1].tolist():
                 what = "node" if of_nodes else "relationship"
                 raise ConflictError(
-                    f"{what} {hidden} does not exist any more; retry the transaction"
+                    f"{what} {hidden} does not exist any more; retry the transaction",
+                    entity=(what, hidden),
                 )
         if of_nodes and change.action is GraphAction.DELETE and self._visible.hides_relationships():
             rows, relationships, _ = root.expand(ids, "both")
             for row in rows[~self._visible.relationships(relationships)][:1].tolist():
                 raise ConnectedNodeError(
                     f"Cannot delete node<{ids.item(row)}>, because it still has relationships."
-                    " This user cannot see all of them, so somebody who can must delete them first."
+                    " This user cannot see all of them, so somebody who can must delete them"
+                    " first.",
+                    diagnostics=gql.RELATIONSHIPS_STILL_EXIST,
                 )
 
     def _check_readable(self, change: _WriteStep) -> None:
@@ -326,12 +328,13 @@ class CheckedWrites:
             return GraphTypeError(error.redacted)
         if type(error) is not ConstraintError:  # the other kinds show no value
             return error
-        taken = _TAKEN.match(error.message)
-        if taken is not None and self._shows_unique_values(int(taken[2]), taken[1] == "Node"):
+        kind, holder = error.entity or ("an entity", None)
+        if holder is not None and self._shows_unique_values(holder, kind == NODE):
             return error
         return ConstraintError(
-            f"{taken[1] if taken else 'An entity'} already exists with a value that a constraint"
-            " requires to be unique. It, or the value, is hidden from this user."
+            f"{kind.capitalize()} already exists with a value that a constraint"
+            " requires to be unique. It, or the value, is hidden from this user.",
+            diagnostics=gql.NOT_UNIQUE,
         )
 
     def _shows_unique_values(self, holder: int, of_nodes: bool) -> bool:

@@ -15,6 +15,7 @@ from typing import Any
 
 import regex
 
+from rayft.graph import gql
 from rayft.graph.errors import CypherArgumentError, LimitError
 from rayft.graph.values.regex_translation import translate
 
@@ -140,7 +141,9 @@ def invalid_pattern(pattern: str, reason: str) -> CypherArgumentError:
     """The error for a regular expression that cannot be used."""
     shown = pattern if len(pattern) <= SHOWN_CHARS_MAX else pattern[:SHOWN_CHARS_MAX] + "..."
     return CypherArgumentError(
-        f"Invalid Regex: `{shown}`: {reason}.", code="Neo.ClientError.Statement.SemanticError"
+        f"Invalid Regex: `{shown}`: {reason}.",
+        code="Neo.ClientError.Statement.SemanticError",
+        diagnostics=gql.INVALID_REGEX,
     )
 
 

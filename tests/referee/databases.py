@@ -87,7 +87,8 @@ class Embedded:
             result = self._begin().run(self._engine.prepare(query), parameters)
             rows = tuple(text(row) for row in result.rows())
         except GraphError as error:
-            status = gql_failure(error.code, error.message, getattr(error, "detail", ""))
+            detail = getattr(error, "detail", "")
+            status = gql_failure(error.code, error.message, detail, error.diagnostics)
             return Answer(error.code, status["gql_status"], error.message)
         except ValueError as error:
             # An offset of the 19th century, with seconds: the driver has none either.

@@ -39,7 +39,14 @@ def failure(request: Request, error: BaseException) -> Reply:
     shown = for_client(error)
     detail = shown.detail if isinstance(shown, CypherError) else ""
     code, message = shown.code.encode(), shown.message.encode()
-    return Reply(request.id, Status.FAILED, head=code, body=message, tail=detail.encode())
+    return Reply(
+        request.id,
+        Status.FAILED,
+        head=code,
+        body=message,
+        tail=detail.encode(),
+        diagnostics=shown.diagnostics,
+    )
 
 
 def for_client(error: BaseException) -> GraphError | BoltError:

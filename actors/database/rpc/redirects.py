@@ -33,7 +33,15 @@ class Redirect(GraphError):
         """The reply that carries this error. Its ``index`` is the group to ask next."""
         group = own_group if self.group is None else self.group
         code, message = self.code.encode(), self.message.encode()
-        return Reply(request_id, Status.FAILED, group, head=code, body=message, tail=_DETAIL)
+        return Reply(
+            request_id,
+            Status.FAILED,
+            group,
+            head=code,
+            body=message,
+            tail=_DETAIL,
+            diagnostics=self.diagnostics,
+        )
 
 
 def elsewhere(group: int) -> Redirect:

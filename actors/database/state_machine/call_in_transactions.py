@@ -112,7 +112,11 @@ class BatchedRun:
             self._root, self._index = batch.database.view(), reply.index
             self._go_on(partial(statement.done, batch.result, self._batch_name))
         elif reply.status is Status.FAILED and not is_redirect(reply):
-            error = GraphError(batch.error_parts or reply.body.decode(), code=reply.head.decode())
+            error = GraphError(
+                batch.error_parts or reply.body.decode(),
+                code=reply.head.decode(),
+                diagnostics=reply.failure_diagnostics(),
+            )
             self._go_on(partial(statement.failed, error, self._batch_name))
         elif not statement.batches:  # nothing is committed, so the gateway may resend the statement
             self._executor.reply(self._context, reply)

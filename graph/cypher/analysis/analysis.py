@@ -17,6 +17,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final
 
+from rayft.graph import gql
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import ProcedureSignature, Scope
 from rayft.graph.cypher.analysis.expressions import STORED, is_volatile_builtin
@@ -186,6 +187,7 @@ class _Analysis(SubqueryAnalysis):
                 "InvalidClauseComposition",
                 "Invalid combination of UNION and UNION ALL: use one of them",
                 self._union_before(query.parts[-1]),
+                diagnostics=gql.MIXED_UNIONS,
             )
         first: tuple[str, ...] | None = None
         for part in query.parts:
@@ -240,6 +242,7 @@ class _Analysis(SubqueryAnalysis):
                     "InvalidClauseComposition",
                     f"WITH is required between {_name(updated)} and {_name(clause)}",
                     clause.position,
+                    diagnostics=gql.MISSING_WITH,
                 )
         self._check_before_batches(clauses)
         last = clauses[-1]
@@ -251,6 +254,7 @@ class _Analysis(SubqueryAnalysis):
                 "a FINISH clause, an updating clause, a subquery call without RETURN or a "
                 "procedure call on its own)",
                 last.position,
+                diagnostics=gql.INCOMPLETE_QUERY,
             )
 
     def _check_before_batches(self, clauses: tuple[Clause, ...]) -> None:
@@ -340,6 +344,7 @@ class _Analysis(SubqueryAnalysis):
                         f"Unknown procedure output: `{column}`. {clause.name} gives "
                         f"{', '.join(outputs) or 'no rows'}",
                         self.place_of(column, clause.position),
+                        diagnostics=gql.UNKNOWN_PROCEDURE_OUTPUT,
                     )
                 self.bind(self.scope, name, outputs.get(column, ANY), clause.position)
         elif self.standalone:
@@ -427,7 +432,12 @@ class _Analysis(SubqueryAnalysis):
                 # APOC accepts an entity in place of a map, and uses its properties.
                 allowed |= {"node", "relationship"}
             if wanted != ANY and not is_one_of(kind, allowed):
-                self.mismatch(argument, kind, shown(wanted))
+                self.mismatch(
+                    argument,
+                    kind,
+                    shown(wanted),
+                    gql.OPERAND_TYPE_MISMATCH if wanted == "list" else gql.WRONG_TYPE,
+                )
 
     # ------------------------------------------------------------------ updating clauses
 
@@ -513,10 +523,12 @@ class _Analysis(SubqueryAnalysis):
     def _expect(self, kind: str, allowed: frozenset[str], position: int) -> None:
         if not is_one_of(kind, allowed):
             wanted = " or ".join(shown(each) for each in sorted(allowed))
+            is_operand = allowed in (_DELETABLE, _SETTABLE)
             self.fail(
                 "InvalidArgumentType",
                 f"Type mismatch: expected {wanted} but was {shown(kind)}",
                 position,
+                diagnostics=gql.OPERAND_TYPE_MISMATCH if is_operand else gql.WRONG_TYPE,
             )
 
     # ------------------------------------------------------------------ SHOW

@@ -7,9 +7,10 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
+from rayft.graph import gql
 from rayft.graph.cypher.analysis.remarks import REMARKS_MAX, Remark
 from rayft.graph.cypher.parser.did_you_mean import nearest
-from rayft.graph.cypher.parser.lexer import locate
+from rayft.graph.cypher.parser.lexer import locate, placed
 from rayft.graph.cypher.runtime.procedure import Procedure
 from rayft.graph.cypher.syntax import PathPattern
 from rayft.graph.cypher.syntax.gds_names import GDS, missing_gds_name
@@ -83,11 +84,19 @@ class Base:
         self.uses_gds = False
         self._entries_copied = 0
 
-    def fail(self, detail: str, message: str, position: int, code: str | None = None) -> NoReturn:
+    def fail(
+        self,
+        detail: str,
+        message: str,
+        position: int,
+        code: str | None = None,
+        diagnostics: gql.Diagnostics = gql.DEFAULT,
+    ) -> NoReturn:
         """Refuse the query: ``detail`` is the openCypher TCK's name of the error."""
         if position >= 0 and self.text:
             message = f"{message} {locate(self.text, position)}"
-        raise CypherSemanticError(message, detail=detail, code=code)
+            diagnostics = placed(diagnostics, self.text, position)
+        raise CypherSemanticError(message, detail=detail, code=code, diagnostics=diagnostics)
 
     def place_of(self, name: str, position: int, after: str = "") -> int:
         """Find the offset of ``name`` in the query text, searching from ``position``.

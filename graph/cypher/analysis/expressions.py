@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping
 from enum import Enum
 from typing import Any, Final
 
+from rayft.graph import gql
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import Base, Scope
 from rayft.graph.cypher.analysis.type_rules import VALUE_OPERATORS, operator_kind, result_kind
@@ -58,6 +59,8 @@ _NOT_ADDED: Final = frozenset({"boolean", "map", "node", "relationship", "path",
 _WITH_TEXT: Final = frozenset({"boolean", "point"})
 # The name of a property's kind in error messages, and the kinds that no property can hold.
 STORED: Final = "value of a property"
+# A function's argument that must have these kinds is refused with the GQLSTATUS of an operand.
+_OPERAND_KINDS: Final = ({"boolean"}, {"list"}, {"node", "path", "relationship"})
 _NOT_STORED: Final = frozenset({"node", "path", "relationship"})
 # ``_TIMES`` maps each multiplicative operator to the temporal kinds that it refuses.
 _INSTANT: Final = frozenset({"temporal"})
@@ -139,7 +142,7 @@ class ExpressionAnalysis(Base):
             return
         kind = self.kind_of(expression, scope, True)
         if not is_one_of(kind, _PREDICATES):
-            self.mismatch(expression, kind, "Boolean for WHERE")
+            self.wrong_operand(expression, kind, "Boolean for WHERE")
 
     def without_aggregates(self, expression: Expression, scope: Scope) -> str:
         """Check an expression in which aggregates are forbidden, and return its kind."""
@@ -197,9 +200,9 @@ class ExpressionAnalysis(Base):
             if end is not None:
                 found = self.kind_of(end, scope)
                 if not is_one_of(found, _NUMBERS):
-                    self.mismatch(end, found, "a number")
+                    self.wrong_operand(end, found, "a number")
         if not is_one_of(kind, _LISTS):
-            self.mismatch(expression.subject, kind, "List")
+            self.wrong_operand(expression.subject, kind, "List")
         return [kind]
 
     def _list(self, expression: syntax.ListLiteral, scope: Scope) -> list[str]:
@@ -250,7 +253,7 @@ class ExpressionAnalysis(Base):
     def _boolean(self, expression: Expression, scope: Scope, what: str) -> None:
         kind = self.kind_of(expression, scope, True)
         if not is_one_of(kind, _BOOLEAN):
-            self.mismatch(expression, kind, f"Boolean for {what}")
+            self.wrong_operand(expression, kind, f"Boolean for {what}")
 
     def _unary(self, expression: syntax.Unary, scope: Scope) -> list[str]:
         if expression.operator == "NOT":
@@ -258,7 +261,7 @@ class ExpressionAnalysis(Base):
             return []
         kind = self.kind_of(expression.operand, scope)
         if family(kind) in NOT_ARITHMETIC or kind == "temporal":
-            self.mismatch(expression.operand, kind, f"a number for {expression.operator}")
+            self.wrong_operand(expression.operand, kind, f"a number for {expression.operator}")
         return [kind]
 
     def _binary(self, expression: syntax.Binary, scope: Scope) -> list[str]:
@@ -272,7 +275,7 @@ class ExpressionAnalysis(Base):
         if operator in VALUE_OPERATORS:
             self._check_operands(operator, (expression.left, left), (expression.right, right))
         if operator == "IN" and not is_one_of(right, _LISTS):
-            self.mismatch(expression.right, right, "List for IN")
+            self.wrong_operand(expression.right, right, "List for IN")
         if operator == "=~" and not is_one_of(right, _STRING):
             self.mismatch(expression.right, right, "String for =~")
         return [left, right]
@@ -286,21 +289,21 @@ class ExpressionAnalysis(Base):
             return
         for operand, kind in operands:
             if operator == "||" and not is_one_of(kind, _JOINED):
-                self.mismatch(operand, kind, "String or List for ||")
+                self.wrong_operand(operand, kind, "String or List for ||")
             if operator != "||" and family(kind) in NOT_ARITHMETIC | _TIMES.get(
                 operator, frozenset()
             ):
-                self.mismatch(operand, kind, f"a number for {operator}")
+                self.wrong_operand(operand, kind, f"a number for {operator}")
         if right == "duration" and (operator == "/" or (operator == "*" and left == right)):
-            self.mismatch(operands[1][0], right, f"a number for {operator}")
+            self.wrong_operand(operands[1][0], right, f"a number for {operator}")
         if operator == "-" and right == "temporal" and not is_one_of(left, _TEMPORAL):
-            self.mismatch(operands[1][0], right, "a number or Duration for -")
+            self.wrong_operand(operands[1][0], right, "a number or Duration for -")
         if operator == "-" and left == "temporal" and right in _NUMBERS:
             self.mismatch(operands[1][0], right, "a Duration for -")
         if operator == "-" and left in _NUMBERS and right == "duration":
-            self.mismatch(operands[1][0], right, "a number for -")
+            self.wrong_operand(operands[1][0], right, "a number for -")
         if operator == "||" and {family(left), family(right)} == _JOINED:
-            self.mismatch(operands[1][0], right, f"{family(left).capitalize()} for ||")
+            self.wrong_operand(operands[1][0], right, f"{family(left).capitalize()} for ||")
 
     def _check_sum(self, operands: tuple[tuple[Expression, str], ...]) -> None:
         """Refuse a sum of incompatible kinds, such as ``1 + true``. A list accepts any kind."""
@@ -313,9 +316,9 @@ class ExpressionAnalysis(Base):
             if other == "string" and kind in _WITH_TEXT:
                 continue
             if kind == "duration" and other in _NUMBERS:
-                self.mismatch(operand, kind, "a number for +")
+                self.wrong_operand(operand, kind, "a number for +")
             if kind in _NOT_ADDED or (kind == "temporal" and other in _NOT_TO_DATES):
-                self.mismatch(operand, kind, "a number, String or List for +")
+                self.wrong_operand(operand, kind, "a number, String or List for +")
 
     def _arithmetic(self, expression: syntax.Arithmetic, scope: Scope) -> list[str]:
         first, *others = expression.operands
@@ -411,7 +414,9 @@ class ExpressionAnalysis(Base):
             if stored or not is_one_of(kinds[0], signature.first):
                 wanted = " or ".join(shown(kind) for kind in sorted(signature.first))
                 given = STORED if stored else kinds[0]
-                self.mismatch(expression.arguments[0], given, f"{wanted} for {name}(...)")
+                is_operand = name == "reverse" or signature.first in _OPERAND_KINDS
+                refuse = self.wrong_operand if is_operand else self.mismatch
+                refuse(expression.arguments[0], given, f"{wanted} for {name}(...)")
         return kinds
 
     def is_stored(self, expression: Expression, scope: Scope) -> bool:
@@ -504,7 +509,7 @@ class ExpressionAnalysis(Base):
         """The element kind of the list over which an expression iterates."""
         kind = self.kind_of(expression, scope)
         if not is_one_of(kind, _LISTS):
-            self.mismatch(expression, kind, "List")
+            self.wrong_operand(expression, kind, "List")
         return element(kind)
 
     def _list_comprehension(self, expression: syntax.ListComprehension, scope: Scope) -> list[str]:
@@ -541,6 +546,7 @@ class ExpressionAnalysis(Base):
                 "A pattern can only stand where a predicate is expected: "
                 "use EXISTS { ... }, COUNT { ... } or [pattern | expression]",
                 expression.position,
+                diagnostics=gql.MISPLACED_PATTERN,
             )
         for pattern in expression.patterns:
             self.check_bound_pattern(pattern, scope)
@@ -585,15 +591,23 @@ class ExpressionAnalysis(Base):
 
     # ------------------------------------------------------------------ errors
 
+    def wrong_operand(self, expression: Expression, kind: str, wanted: str) -> None:
+        """Raise a type mismatch error for the operand of an operator or a clause."""
+        self.mismatch(expression, kind, wanted, gql.OPERAND_TYPE_MISMATCH)
+
     def mismatch(
-        self, expression: Expression, kind: str, wanted: str, code: str | None = None
+        self,
+        expression: Expression,
+        kind: str,
+        wanted: str,
+        diagnostics: gql.Diagnostics = gql.WRONG_TYPE,
     ) -> None:
         """Raise a type mismatch error."""
         self.fail(
             "InvalidArgumentType",
             f"Type mismatch: expected {wanted} but was {shown(kind)}",
             expression.position,
-            code,
+            diagnostics=diagnostics,
         )
 
 

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from rayft.graph import gql
 from rayft.graph.cypher.analysis.base import Scope
 from rayft.graph.cypher.analysis.expressions import AggregateContext, ExpressionAnalysis
 from rayft.graph.cypher.analysis.remarks import hinted
@@ -156,6 +157,7 @@ class PatternAnalysis(ExpressionAnalysis):
             f"Type mismatch: `{name}` defined with conflicting type {shown(kind)} "
             f"(expected {shown(wanted)})",
             self.place_of(name, position),
+            diagnostics=gql.WRONG_TYPE,
         )
 
     # ------------------------------------------------------------------ CREATE, MERGE
@@ -338,7 +340,7 @@ class PatternAnalysis(ExpressionAnalysis):
         if weight is not None:
             kind = self._lambda(weight, scope, None)
             if family(kind) in _NO_WEIGHT:
-                self.mismatch(weight.body, kind, "a number for the weight of a path")
+                self.wrong_operand(weight.body, kind, "a number for the weight of a path")
         scope.update(hidden)
 
     def _lambda(self, function: Lambda, scope: Scope, predicate: str | None) -> str:

@@ -11,6 +11,7 @@ from collections.abc import Iterable
 from dataclasses import fields, is_dataclass
 from typing import Any, Final
 
+from rayft.graph import gql
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import Scope
 from rayft.graph.cypher.analysis.expressions import AggregateContext
@@ -207,6 +208,7 @@ class ProjectionAnalysis(PatternAnalysis):
                     f"Variable `{name}` not defined: after DISTINCT or an aggregation only the "
                     "projected columns are in scope",
                     position,
+                    diagnostics=gql.INACCESSIBLE_VARIABLE,
                 )
         binds = _names_bound(expression, scope)
         source = getattr(expression, "source", None)
@@ -223,7 +225,9 @@ class ProjectionAnalysis(PatternAnalysis):
 
     # ------------------------------------------------------------------ SKIP, LIMIT
 
-    def constant_integer(self, expression: Expression, what: str) -> None:
+    def constant_integer(
+        self, expression: Expression, what: str, diagnostics: gql.Diagnostics = gql.WRONG_TYPE
+    ) -> None:
         """Check that an expression refers to no variable and may be an integer."""
         try:
             kind = self.kind_of(expression, {})
@@ -236,12 +240,12 @@ class ProjectionAnalysis(PatternAnalysis):
                 expression.position,
             )
         if not is_one_of(kind, _INTEGER):
-            self.mismatch(expression, kind, f"Integer for {what}")
+            self.mismatch(expression, kind, f"Integer for {what}", diagnostics)
 
     def _row_count(self, expression: Expression | None, what: str) -> None:
         if expression is None:
             return
-        self.constant_integer(expression, what)
+        self.constant_integer(expression, what, gql.INVALID_ROW_COUNT)
         if isinstance(expression, Literal) and (expression.value is None or expression.value < 0):
             detail = (
                 "InvalidArgumentType" if expression.value is None else "NegativeIntegerArgument"

@@ -14,10 +14,10 @@ import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
+from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.storage.base.nested_values import dotted
 
-__all__ = ["REMARKS_MAX", "Remark", "hinted", "old_alternatives", "placed_tokens"]
+__all__ = ["REMARKS_MAX", "Remark", "hinted", "old_alternatives"]
 
 # The maximum number of remarks for one statement.
 REMARKS_MAX: Final = 100
@@ -36,7 +36,7 @@ def hinted(kind: str, label: str, keys: tuple[str, ...]) -> str:
     return f"{kind} index on :{label}({dotted(', '.join(keys))})"
 
 
-_OLD_ALTERNATIVES: Final = re.compile(r"\|\s*:")
+_OLD_ALTERNATIVES: Final = re.compile(r"\|\s*[:/]")  # a prefilter
 
 
 def old_alternatives(text: str) -> Iterator[Remark]:
@@ -52,11 +52,3 @@ def old_alternatives(text: str) -> Iterator[Remark]:
             yield Remark("colon", "", start)
             return
         before = written
-
-
-def placed_tokens(text: str) -> Iterator[tuple[int, str]]:
-    """The offset and text of each token, without comments."""
-    for match in TOKEN_PATTERN.finditer(text):
-        if match.lastgroup not in ("comment", "end"):
-            assert match.lastgroup is not None
-            yield match.start(match.lastgroup), match[match.lastgroup]

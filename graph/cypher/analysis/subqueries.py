@@ -12,6 +12,7 @@ from abc import abstractmethod
 from enum import Enum
 from typing import Final
 
+from rayft.graph import gql
 from rayft.graph.cypher.analysis.base import Scope
 from rayft.graph.cypher.analysis.expressions import AggregateContext
 from rayft.graph.cypher.analysis.projections import ProjectionAnalysis
@@ -148,6 +149,7 @@ class SubqueryAnalysis(ProjectionAnalysis):
                         f"Variable `{name}` already declared in outer scope: "
                         "return it under another name",
                         self.place_of(name, clause.query.parts[0].clauses[-1].position),
+                        diagnostics=gql.SHADOWED_VARIABLE,
                     )
                 scope[name] = kinds.get(name, ANY)
         if clause.transactions is not None and clause.transactions.status is not None:

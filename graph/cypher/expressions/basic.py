@@ -14,6 +14,7 @@ from typing import Any
 import numpy as np
 from neo4j.spatial import Point
 
+from rayft.graph import gql
 from rayft.graph.cypher.runtime.evaluation import (
     Compiled,
     Context,
@@ -240,7 +241,10 @@ def property_of(value: Any, key: str, context: Context) -> Any:
     if semantics.is_temporal(value):
         found = values.component(value, key)
         if found is None:
-            raise CypherTypeError(f"No such field: {key} (of a {semantics.type_name(value)})")
+            raise CypherTypeError(
+                f"No such field: {key} (of a {semantics.type_name(value)})",
+                diagnostics=gql.UNKNOWN_TEMPORAL_COMPONENT,
+            )
         return found
     if isinstance(value, Point):
         return _point_component(value, key)
@@ -253,8 +257,10 @@ def property_of(value: Any, key: str, context: Context) -> Any:
 def _point_component(point: Point, key: str) -> Any:
     found = point_field(point, key)
     if found is None:
+        is_coordinate = key in ("x", "y", "z", "latitude", "longitude", "height")
         raise CypherArgumentError(
-            f"Field: {key} is not available on a {semantics.crs_name(point)} point"
+            f"Field: {key} is not available on a {semantics.crs_name(point)} point",
+            diagnostics=gql.DATA_EXCEPTION if is_coordinate else gql.DEFAULT,
         )
     return found
 

@@ -11,6 +11,7 @@ from typing import Any, cast
 
 import numpy as np
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState, present
 from rayft.graph.cypher.functions.definition import argument_error, wrong_type
 from rayft.graph.cypher.runtime.evaluation import EvaluationBudget
@@ -151,7 +152,9 @@ class PercentileAggregate(Aggregate):
             raise wrong_type(self.name, "a Number between 0.0 and 1.0", fraction)
         if not 0 <= fraction <= 1:
             raise argument_error(
-                self.name, f"the percentile must be between 0.0 and 1.0 but was {fraction}."
+                self.name,
+                f"the percentile must be between 0.0 and 1.0 but was {fraction}.",
+                gql.NUMBER_OUT_OF_RANGE,
             )
         return float(fraction)
 

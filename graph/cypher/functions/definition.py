@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, TypeVar
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.demands import Demand, admit, demand_of
 from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
 from rayft.graph.cypher.runtime.evaluation import Context
@@ -148,11 +149,14 @@ def _admitted(implementation: Implementation, demand: Demand) -> Implementation:
     return call
 
 
-def wrong_type(function: str, expected: str, value: Any) -> CypherTypeError:
+def wrong_type(
+    function: str, expected: str, value: Any, diagnostics: gql.Diagnostics = gql.WRONG_ARGUMENT_TYPE
+) -> CypherTypeError:
     """The error for an argument of the wrong type."""
     return CypherTypeError(
         f"Invalid input for function `{function}()`: expected {expected} but was "
-        f"{semantics.type_name(value)}."
+        f"{semantics.type_name(value)}.",
+        diagnostics=diagnostics,
     )
 
 
@@ -193,6 +197,10 @@ def expect_list(function: str, value: Any) -> Sequence[Any]:
     return found
 
 
-def argument_error(function: str, what: str) -> CypherArgumentError:
+def argument_error(
+    function: str, what: str, diagnostics: gql.Diagnostics = gql.DEFAULT
+) -> CypherArgumentError:
     """The error for an argument of the right type that the function cannot take."""
-    return CypherArgumentError(f"Invalid input for function `{function}()`: {what}")
+    return CypherArgumentError(
+        f"Invalid input for function `{function}()`: {what}", diagnostics=diagnostics
+    )

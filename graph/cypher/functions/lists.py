@@ -5,6 +5,7 @@ from __future__ import annotations
 from itertools import chain
 from typing import Any
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
@@ -96,7 +97,7 @@ def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list
             raise argument_error("range", f"expected an Integer but was {type_name(value)}.")
     start, end, step = (expect_whole("range", value) for value in (start, end, step))
     if step == 0:
-        raise argument_error("range", "the step must not be 0.")
+        raise argument_error("range", "the step must not be 0.", gql.ARGUMENT_OUT_OF_RANGE)
     numbers = range(start, end + (1 if step > 0 else -1), step)
     count = max(0, (end - start) // step + 1)
     _check_length(context, count)
@@ -116,7 +117,9 @@ def to_set(value: Any) -> list[Any]:
 def _place(name: str, index: Any, most: int) -> int:
     place = expect_int(name, index)
     if not 0 <= place <= most:
-        raise argument_error(name, f"the index must be 0 to {most} but was {place}.")
+        raise argument_error(
+            name, f"the index must be 0 to {most} but was {place}.", gql.INVALID_ARGUMENT
+        )
     return place
 
 
@@ -125,7 +128,11 @@ def _place(name: str, index: Any, most: int) -> int:
 def flatten(value: Any, depth: Any = 1) -> list[Any]:
     levels = expect_int("coll.flatten", depth)
     if levels < 0:
-        raise argument_error("coll.flatten", f"the depth must not be negative but was {levels}.")
+        raise argument_error(
+            "coll.flatten",
+            f"the depth must not be negative but was {levels}.",
+            gql.INVALID_ARGUMENT,
+        )
     items = list(expect_list("coll.flatten", value))
     while levels and any(type(item) in (list, tuple) for item in items):
         parts = (item if type(item) in (list, tuple) else (item,) for item in items)
@@ -185,7 +192,11 @@ def uniform_sample(context: Context, value: Any, size: Any) -> list[Any] | None:
     items = expect_list("uniformSample", value)
     count = expect_int("uniformSample", size)
     if count < 0:
-        raise argument_error("uniformSample", f"the size must not be negative but was {count}.")
+        raise argument_error(
+            "uniformSample",
+            f"the size must not be negative but was {count}.",
+            gql.ARGUMENT_OUT_OF_RANGE,
+        )
     _check_length(context, count)
     if not items:
         return None

@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
@@ -229,9 +230,15 @@ def round_number(value: Any, precision: Any = 0, mode: Any = None) -> float:
     digits = expect_whole("round", precision)
     name = "HALF_UP" if mode is None else expect_string("round", mode).upper()
     if name not in _MODES:
-        raise argument_error("round", f"unknown mode; the valid ones are {', '.join(_MODES)}.")
+        raise argument_error(
+            "round",
+            f"unknown mode; the valid ones are {', '.join(_MODES)}.",
+            gql.UNKNOWN_ROUNDING_MODE,
+        )
     if digits < 0:
-        raise argument_error("round", "the precision must not be negative.")
+        raise argument_error(
+            "round", "the precision must not be negative.", gql.ARGUMENT_OUT_OF_RANGE
+        )
     if not math.isfinite(number):
         return number
     if mode is None and digits == 0:

@@ -15,6 +15,7 @@ from typing import Any
 import numpy as np
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
@@ -206,7 +207,9 @@ def _literal_to_integer(text: str) -> int | None:
 
 
 def _too_large(text: str) -> CypherTypeError:
-    return CypherTypeError(f"The number {text} is too large for an Integer: use toFloat.")
+    return CypherTypeError(
+        f"The number {text} is too large for an Integer: use toFloat.", diagnostics=gql.OUT_OF_RANGE
+    )
 
 
 @FAMILY.add("toFloat", 1, vector=_to_floats)
@@ -369,7 +372,7 @@ def counter(context: Context, name: Any, initial: Any, increment: Any = 1) -> in
     key = ("counter", expect_string("counter", name))
     step = expect_int("counter", increment)
     if step == 0:
-        raise argument_error("counter", "the increment must not be 0.")
+        raise argument_error("counter", "the increment must not be 0.", gql.ARGUMENT_OUT_OF_RANGE)
     found = context.cache.get(key, expect_int("counter", initial))
     context.cache[key] = check_int(found + step)
     return int(found)

@@ -12,6 +12,7 @@ from typing import Any
 
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 
+from rayft.graph import gql
 from rayft.graph.cypher.expressions.collections import properties_of
 from rayft.graph.cypher.functions.definition import Family, argument_error, wrong_type
 from rayft.graph.cypher.runtime.evaluation import Context
@@ -67,21 +68,25 @@ def point(value: Any) -> Point | None:
     keys = (*names, third) if third else names
     for name in keys:
         if name not in value:
-            raise argument_error("point", f"`{name}` is missing.")
+            raise argument_error("point", f"`{name}` is missing.", gql.INVALID_POINT)
         if type(value[name]) not in (int, float):
             kind = type_name(value[name])
-            raise argument_error("point", f"expected a Number for `{name}` but was {kind}.")
+            raise argument_error(
+                "point", f"expected a Number for `{name}` but was {kind}.", gql.WRONG_TYPE
+            )
     coordinates = [float(value[name]) for name in keys]
     system = _system(value)
     if system is not None:
         _, system_geographic, dimensions = system
         if dimensions != len(coordinates) or (geographic and not system_geographic):
-            raise argument_error("point", "the coordinates do not fit the coordinate system.")
+            raise argument_error(
+                "point", "the coordinates do not fit the coordinate system.", gql.INVALID_POINT
+            )
         geographic = system_geographic
     try:
         coordinates = checked_coordinates(coordinates, geographic=geographic)
     except ValueError as error:
-        raise argument_error("point", str(error)) from None
+        raise argument_error("point", str(error), gql.INVALID_POINT) from None
     return (WGS84Point if geographic else CartesianPoint)(coordinates)
 
 
@@ -89,13 +94,21 @@ def _system(value: dict[str, Any]) -> tuple[int, bool, int] | None:
     if "crs" in value:
         found = _SYSTEMS.get(str(value["crs"]).lower())
         if found is None:
-            raise argument_error("point", f"unknown crs; the valid ones are {', '.join(_SYSTEMS)}.")
+            raise argument_error(
+                "point",
+                f"unknown crs; the valid ones are {', '.join(_SYSTEMS)}.",
+                gql.INVALID_POINT,
+            )
         return found
     if "srid" in value:
         for system in _SYSTEMS.values():
             if system[0] == value["srid"]:
                 return system
-        raise argument_error("point", "unknown srid; the valid ones are 7203, 9157, 4326 and 4979.")
+        raise argument_error(
+            "point",
+            "unknown srid; the valid ones are 7203, 9157, 4326 and 4979.",
+            gql.INVALID_POINT,
+        )
     return None
 
 

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from operator import itemgetter
 from typing import Any
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
@@ -138,6 +139,7 @@ def trim(value: Any, character: Any = None, side: Any = "BOTH") -> str:
         raise argument_error(
             "trim",
             "the string to trim off must be one character. For several, use btrim, ltrim or rtrim.",
+            gql.INVALID_ARGUMENT_VALUE,
         )
     return {"LEADING": text.lstrip, "TRAILING": text.rstrip}.get(side, text.strip)(character)
 
@@ -245,7 +247,9 @@ def split(context: Context, value: Any, delimiter: Any) -> list[str] | None:
 def _not_negative(name: str, what: str, value: Any) -> int:
     number = expect_whole(name, value)
     if number < 0:
-        raise argument_error(name, f"the {what} must not be negative but was {number}.")
+        raise argument_error(
+            name, f"the {what} must not be negative but was {number}.", gql.ARGUMENT_OUT_OF_RANGE
+        )
     return number
 
 

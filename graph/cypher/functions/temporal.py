@@ -17,6 +17,7 @@ from typing import Any
 
 from neo4j.time import Date, DateTime, Time
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions import temporal_durations, temporal_parse, temporal_patterns
 from rayft.graph.cypher.functions.definition import (
     Family,
@@ -120,7 +121,8 @@ def _date_of(value: Any, name: str) -> Date:
         return value
     if isinstance(value, DateTime):
         return value.date()
-    raise wrong_type(name, "a Date, LocalDateTime or DateTime", value)
+    status = gql.INVALID_TEMPORAL_FIELD if isinstance(value, Time) else gql.WRONG_ARGUMENT_TYPE
+    raise wrong_type(name, "a Date, LocalDateTime or DateTime", value, status)
 
 
 def _clock_of(value: Any, name: str) -> Time:
@@ -129,7 +131,8 @@ def _clock_of(value: Any, name: str) -> Time:
         return value.time()
     if isinstance(value, Time):
         return time_of_ticks(value.ticks, None)
-    raise wrong_type(name, "a LocalTime, Time, LocalDateTime or DateTime", value)
+    status = gql.INVALID_TEMPORAL_FIELD if isinstance(value, Date) else gql.WRONG_ARGUMENT_TYPE
+    raise wrong_type(name, "a LocalTime, Time, LocalDateTime or DateTime", value, status)
 
 
 def _offset_zone(value: Any) -> native.tzinfo | None:
@@ -150,8 +153,11 @@ def _check_fields(name: str, fields: Fields, *allowed: frozenset[str]) -> None:
         if any(key in names for names in allowed):
             continue
         if key in DATE_FIELDS or key in CLOCK_FIELDS or key in _OTHER_FIELDS:
-            raise CypherTypeError(f"No such field: `{key}` in the result of {name}().")
-        raise argument_error(name, f"unknown field `{key}`.")
+            raise CypherTypeError(
+                f"No such field: `{key}` in the result of {name}().",
+                diagnostics=gql.INVALID_TEMPORAL_FIELD,
+            )
+        raise argument_error(name, f"unknown field `{key}`.", gql.INVALID_TEMPORAL)
 
 
 def _zone_in(fields: Fields) -> native.tzinfo | None:
@@ -188,7 +194,7 @@ def _local_time(context: Context, value: Any) -> Time:
 def _clock_base(fields: Fields, name: str) -> Time | None:
     base = fields.get("time")
     if base is None and "hour" not in fields:
-        raise argument_error(name, "`hour` must be given.")
+        raise argument_error(name, "`hour` must be given.", gql.INVALID_TEMPORAL)
     return None if base is None else _clock_of(base, name)
 
 
@@ -425,7 +431,8 @@ def _truncated_clock(name: str, unit: str, clock: Time, fields: Fields) -> Time:
     size = _CLOCK_UNITS.get(unit)
     if size is None:
         raise CypherTypeError(
-            f"Unit is too large: {name}() cannot truncate a time of day to a {unit}."
+            f"Unit is too large: {name}() cannot truncate a time of day to a {unit}.",
+            diagnostics=gql.DATA_EXCEPTION,
         )
     base = time_of_ticks(clock.ticks // size * size, None)
     coarse = {key: value for key, value in fields.items() if key in ("hour", "minute", "second")}
@@ -478,7 +485,8 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
 def truncate_date(context: Context, unit: Any, value: Any, fields: Any) -> Date:
     if _unit("date.truncate", unit, fields) in _CLOCK_UNITS and unit != "day":
         raise CypherTypeError(
-            f"Unit too small: date.truncate() cannot truncate a date to a {unit}."
+            f"Unit too small: date.truncate() cannot truncate a date to a {unit}.",
+            diagnostics=gql.INVALID_TEMPORAL_FIELD,
         )
     return _truncated("date.truncate", unit, value, fields, DATE_FIELDS)[0]
 

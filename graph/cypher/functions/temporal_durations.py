@@ -17,10 +17,10 @@ from typing import Any, NamedTuple
 
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
-    expect_number,
     wrong_type,
 )
 from rayft.graph.cypher.functions.temporal_fields import usual_names
@@ -78,9 +78,9 @@ def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
     for name, given in usual_names(value).items():
         if given is None:
             continue
-        amount = (
-            given if type(given) is int else arithmetic.fraction(expect_number("duration", given))
-        )
+        if type(given) not in (int, float):
+            raise wrong_type("duration", "a Number", given, gql.INVALID_DURATION_FIELD_VALUE)
+        amount = given if type(given) is int else arithmetic.fraction(given)
         name = SINGULARS.get(name, name)
         if name in _MONTHS:
             months += amount * _MONTHS[name]
@@ -89,7 +89,7 @@ def duration(value: Any, pattern: Any = _NOTHING) -> Duration:
         elif name in _SECONDS:
             seconds += amount * _SECONDS[name]
         else:
-            raise argument_error("duration", f"unknown field `{name}`.")
+            raise argument_error("duration", f"unknown field `{name}`.", gql.INVALID_DURATION_FIELD)
     return arithmetic.duration_of(months, days, seconds)
 
 

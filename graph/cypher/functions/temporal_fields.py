@@ -13,6 +13,7 @@ from typing import Any
 
 from neo4j.time import Date, Time
 
+from rayft.graph import gql
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.temporal.values import component, field_name
 from rayft.graph.values.temporal.wide_dates import YEAR_MAX, date_of_ordinal, ordinal_of, week_start
@@ -63,10 +64,15 @@ def _field(fields: Mapping[str, Any], name: str, otherwise: int) -> int:
     if value is None:
         return otherwise
     if type(value) is not int:
-        raise CypherTypeError(f"The field `{name}` must be an Integer.")
+        raise CypherTypeError(
+            f"The field `{name}` must be an Integer.", diagnostics=gql.INVALID_TEMPORAL_FIELD_VALUE
+        )
     low, high = _RANGES[name]
     if not low <= value <= high:
-        raise CypherArgumentError(f"`{name}` must be between {low} and {high} but was {value}.")
+        raise CypherArgumentError(
+            f"`{name}` must be between {low} and {high} but was {value}.",
+            diagnostics=gql.INVALID_TEMPORAL,
+        )
     return value
 
 
@@ -80,14 +86,17 @@ def date_from_fields(fields: Mapping[str, Any], base: Any) -> Date:
         fields = {_OTHER_NAMES.get(name, name): value for name, value in fields.items()}
     used = [name for name, keys in _SYSTEMS.items() if any(key in fields for key in keys)]
     if len(used) > 1:
-        raise CypherTypeError(f"Cannot mix {' and '.join(used)} fields in one date.")
+        raise CypherTypeError(
+            f"Cannot mix {' and '.join(used)} fields in one date.",
+            diagnostics=gql.INVALID_TEMPORAL_FIELD,
+        )
     system = used[0] if used else "calendar"
 
     def default(name: str) -> int:
         return 1 if base is None else int(component(base, name))
 
     if base is None and fields.get("year") is None:
-        raise CypherArgumentError("`year` must be given.")
+        raise CypherArgumentError("`year` must be given.", diagnostics=gql.INVALID_TEMPORAL)
     year = _field(fields, "year", default("weekYear" if system == "week" else "year"))
     if system == "week":
         return _week_date(
@@ -124,7 +133,8 @@ def _day_from(year: int, month: int, day: int, before_month: int, name: str) -> 
     ordinal = first + day - 1
     if ordinal > end:
         raise CypherArgumentError(
-            f"`{name}` must be between 1 and {end - first + 1} but was {day}."
+            f"`{name}` must be between 1 and {end - first + 1} but was {day}.",
+            diagnostics=gql.INVALID_TEMPORAL,
         )
     return date_of_ordinal(ordinal)
 
@@ -143,7 +153,8 @@ def nanosecond(fields: Mapping[str, Any]) -> int | None:
             raise CypherTypeError(f"`{name}` must be an Integer.")
         if not 0 <= value < limit // unit:
             raise CypherArgumentError(
-                f"`{name}` must be between 0 and {limit // unit - 1} but was {value}."
+                f"`{name}` must be between 0 and {limit // unit - 1} but was {value}.",
+                diagnostics=gql.INVALID_TEMPORAL,
             )
         total += value * unit
         limit, given = unit, True
@@ -162,10 +173,14 @@ def time_from_fields(fields: Mapping[str, Any], base: Any, zone: native.tzinfo |
             if fields.get(name) is None:
                 missing = missing or name
             elif missing is not None:
-                raise CypherArgumentError(f"`{name}` cannot be given without `{missing}`.")
+                raise CypherArgumentError(
+                    f"`{name}` cannot be given without `{missing}`.",
+                    diagnostics=gql.INVALID_TEMPORAL,
+                )
         if missing is not None and nanosecond(fields) is not None:
             raise CypherArgumentError(
-                f"A fraction of a second cannot be given without `{missing}`."
+                f"A fraction of a second cannot be given without `{missing}`.",
+                diagnostics=gql.INVALID_TEMPORAL,
             )
     hour = _field(fields, "hour", 0 if base is None else base.hour)
     minute = _field(fields, "minute", 0 if base is None else base.minute)

@@ -15,8 +15,9 @@ from typing import Any, TypeVar, cast
 
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.temporal_fields import date_from_fields
-from rayft.graph.errors import CypherArgumentError, CypherSyntaxError
+from rayft.graph.errors import CypherArgumentError, CypherSyntaxError, InvalidOffsetError
 from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import (
     UTC,
@@ -94,18 +95,31 @@ def _of_text(parse: _Parse) -> _Parse:
         try:
             return parse(*arguments)
         except CypherArgumentError as error:
-            if " offset" in error.message and "Unknown" not in error.message:
+            if isinstance(error, InvalidOffsetError) or error.code == CypherSyntaxError.code:
                 raise
-            raise CypherArgumentError(error.message, code=CypherSyntaxError.code) from None
+            is_field = error.diagnostics == gql.INVALID_TEMPORAL
+            raise _invalid(error.message, gql.DATA_EXCEPTION if is_field else gql.DEFAULT) from None
 
     return cast(_Parse, checked)
+
+
+def _invalid(message: str, diagnostics: gql.Diagnostics) -> CypherArgumentError:
+    return CypherArgumentError(message, code=CypherSyntaxError.code, diagnostics=diagnostics)
+
+
+def _named_zone(name: str) -> native.tzinfo:
+    try:
+        return named_zone(name)
+    except CypherArgumentError as error:
+        raise _invalid(error.message, gql.DATA_EXCEPTION) from None
 
 
 def _match(pattern: re.Pattern[str], text: str, what: str) -> re.Match[str]:
     found = pattern.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
     if found is None:
-        raise CypherArgumentError(
-            f"Text cannot be parsed to a {what}: '{text[:TEXT_CHARS_MAX]}'. Use ISO 8601."
+        raise _invalid(
+            f"Text cannot be parsed to a {what}: '{text[:TEXT_CHARS_MAX]}'. Use ISO 8601.",
+            gql.INVALID_TEMPORAL,
         )
     return found
 
@@ -138,7 +152,7 @@ def _clock(found: re.Match[str], zone: native.tzinfo | None) -> Time:
     try:
         return Time(hour, minute, second, nanos, zone)
     except ValueError as error:
-        raise CypherArgumentError(f"Invalid time of day: {error}.") from None
+        raise _invalid(f"Invalid time of day: {error}.", gql.DATA_EXCEPTION) from None
 
 
 def _offset(found: re.Match[str]) -> native.tzinfo | None:
@@ -156,7 +170,7 @@ def parse_zone(text: str) -> native.tzinfo:
     """Parse a time zone: an offset (``+01:00``, ``Z``) or a name (``Europe/Stockholm``)."""
     found = _OFFSET_TEXT.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
     if found is None:
-        return named_zone(text)
+        return _named_zone(text)
     zone = _offset(found)
     assert zone is not None
     return zone
@@ -177,7 +191,7 @@ def parse_time(text: str, default: native.tzinfo) -> Time:
     found = _match(_TIME_TEXT, text, "Time")
     zone = _offset(found)
     if found["name"] is not None:
-        raise CypherArgumentError("A Time takes an offset, not a time zone name: use a DateTime.")
+        raise InvalidOffsetError("A Time takes an offset, not a time zone name: use a DateTime.")
     return _clock(found, default if zone is None else zone)
 
 
@@ -192,7 +206,7 @@ def parse_date_time(text: str, default: native.tzinfo) -> DateTime:
     found = _match(_DATE_TIME_TEXT, text, "DateTime")
     offset = _offset(found)
     name = found["name"]
-    zone = named_zone(name) if name is not None else offset or default
+    zone = _named_zone(name) if name is not None else offset or default
     value = zoned(_date(found["date"]), _clock(found, zone))
     if name is None or offset is None:
         return value
@@ -210,7 +224,9 @@ def _at_offset(value: DateTime, offset: native.tzinfo) -> DateTime:
     seconds = given.days * 86_400 + given.seconds
     value = with_offset(value, seconds)
     if offset_seconds(value) != seconds:
-        raise CypherArgumentError("The time zone does not have this offset at this time.")
+        raise InvalidOffsetError(
+            "The time zone does not have this offset at this time.", diagnostics=gql.OUT_OF_RANGE
+        )
     return value
 
 
@@ -229,7 +245,7 @@ def parse_duration(text: str) -> Duration:
     else:
         parts = _match(_DURATION_TEXT, text, "Duration").groupdict()
         if all(parts[key] is None for key in parts if key != "sign") or text[-1] in "Tt":
-            raise CypherArgumentError(f"Text cannot be parsed to a Duration: '{text}'.")
+            raise _invalid(f"Text cannot be parsed to a Duration: '{text}'.", gql.INVALID_TEMPORAL)
 
     def amount(key: str) -> Fraction:
         value = parts.get(key)

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
@@ -51,7 +52,8 @@ def write(value: Any, pattern: Any = None) -> str:
         return date_pattern(text, strict=True).write(fields_of(value))
     except ValueError as error:
         raise CypherArgumentError(
-            f"The pattern `{text}` cannot be used for this value: {error}"
+            f"The pattern `{text}` cannot be used for this value: {error}",
+            diagnostics=gql.INVALID_FORMAT_PATTERN,
         ) from None
 
 
@@ -84,6 +86,7 @@ def _no_match(pattern: str, text: str, kind: str, why: str) -> CypherArgumentErr
         f"Text cannot be parsed to a {kind} by the pattern `{pattern}`: "
         f"'{text[:_TEXT_CHARS_MAX]}'. {why}",
         code=CypherSyntaxError.code,
+        diagnostics=gql.INVALID_TEMPORAL,
     )
 
 

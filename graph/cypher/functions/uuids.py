@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from typing import Any
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     argument_error,
@@ -65,7 +66,9 @@ def uuid(first: Any, second: Any = None) -> UUID:
     text = expect_string("uuid", first)
     if _TEXT.fullmatch(text) is None:
         raise argument_error(
-            "uuid", "expected 32 hexadecimal digits in five groups: 8-4-4-4-12 digits."
+            "uuid",
+            "expected 32 hexadecimal digits in five groups: 8-4-4-4-12 digits.",
+            gql.INVALID_ARGUMENT,
         )
     return UUID(text)
 

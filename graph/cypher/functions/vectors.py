@@ -6,6 +6,7 @@ Cypher manual, "Vector functions"). A column of equally long vectors is computed
 
 from __future__ import annotations
 
+import math
 from array import array
 from collections.abc import Callable, Sequence
 from itertools import chain
@@ -14,6 +15,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
@@ -140,31 +142,35 @@ def _packed(vector: Vector) -> ObjectArray:
 
 def _pair(name: str, measure: Measure) -> Callable[[Any, Any], float]:
     def similarity(a: Any, b: Any) -> float:
-        left, right = _checked(name, a), _checked(name, b)
+        left, right = (_checked(name, each, gql.INVALID_ARGUMENT) for each in (a, b))
         if len(left) != len(right):
             raise argument_error(
-                name, f"the vectors have different dimensions: {len(left)} and {len(right)}."
+                name,
+                f"the vectors have different dimensions: {len(left)} and {len(right)}.",
+                gql.INVALID_ARGUMENT,
             )
         with np.errstate(all="ignore"):
             found = float(measure(left, right))
         if not np.isfinite(found):
-            raise argument_error(name, "the similarity is undefined for a zero vector.")
+            raise argument_error(
+                name, "the similarity is undefined for a zero vector.", gql.INVALID_ARGUMENT
+            )
         return found
 
     return similarity
 
 
-def _checked(name: str, value: Any) -> FloatArray:
+def _checked(name: str, value: Any, diagnostics: gql.Diagnostics = gql.DEFAULT) -> FloatArray:
     if type(value) is NumberVector:
         return value.numbers().astype(np.float64)
     for each in expect_list(name, value):
         if type(each) is not int and type(each) is not float:
             raise wrong_type(name, "a non-empty List of Numbers", each)
     if not value:
-        raise argument_error(name, "a vector needs at least one dimension.")
+        raise argument_error(name, "a vector needs at least one dimension.", diagnostics)
     vector = np.array(value, dtype=np.float64)
     if not np.isfinite(vector).all():
-        raise argument_error(name, "the numbers of a vector must be finite.")
+        raise argument_error(name, "the numbers of a vector must be finite.", diagnostics)
     return vector
 
 
@@ -211,17 +217,21 @@ def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
         names = ", ".join(COORDINATE_TYPES)
         raise argument_error("vector", f"the type of the numbers must be one of {names}.")
     if not 0 < expect_int("vector", dimension) <= DIMENSIONS_MAX:
-        raise argument_error("vector", f"the dimension must be 1 to {DIMENSIONS_MAX}.")
+        raise argument_error(
+            "vector", f"the dimension must be 1 to {DIMENSIONS_MAX}.", gql.ARGUMENT_OUT_OF_RANGE
+        )
     if not values:
         raise argument_error(
             "vector",
             f"0 numbers make no {dimension} dimensions: the length of the list must equal the "
             "dimension.",
+            gql.INVALID_VECTOR_DIMENSIONS,
         )
     if len(values) != dimension:
         raise _wrong(
             f"{len(values)} numbers make no {dimension} dimensions: the length of the list must "
-            "equal the dimension."
+            "equal the dimension.",
+            gql.WRONG_VALUE_TYPE,
         )
     for each in values:
         if type(each) is not int and type(each) is not float:
@@ -229,11 +239,17 @@ def vector(numbers: Any, dimension: Any, coordinate_type: Any) -> NumberVector:
     try:
         return NumberVector.of(values, COORDINATE_TYPES.index(coordinate_type))
     except (ValueError, OverflowError) as error:
-        raise argument_error("vector", f"{error}.") from None
+        if coordinate_type.startswith("FLOAT"):  # a number that is too large becomes infinite
+            diagnostics = gql.INVALID_VECTOR_COORDINATES
+        else:
+            diagnostics = gql.OVERFLOW if all(map(math.isfinite, values)) else gql.DEFAULT
+        raise argument_error("vector", f"{error}.", diagnostics) from None
 
 
-def _wrong(what: str) -> CypherTypeError:
-    return CypherTypeError(f"Invalid input for function `vector()`: {what}")
+def _wrong(what: str, diagnostics: gql.Diagnostics = gql.WRONG_ARGUMENT_TYPE) -> CypherTypeError:
+    return CypherTypeError(
+        f"Invalid input for function `vector()`: {what}", diagnostics=diagnostics
+    )
 
 
 def _read(text: str) -> list[float]:

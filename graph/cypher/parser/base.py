@@ -16,6 +16,7 @@ import math
 from collections.abc import Mapping
 from typing import Final, NoReturn
 
+from rayft.graph import gql
 from rayft.graph.cypher.parser.did_you_mean import remedy
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED, Tokens, syntax_error
 from rayft.graph.cypher.syntax import Parameter
@@ -236,14 +237,16 @@ class TokenCursor:
 
     # ------------------------------------------------------------------ errors
 
-    def fail(self, *expected: str, meant: str = "") -> NoReturn:
+    def fail(
+        self, *expected: str, meant: str = "", diagnostics: gql.Diagnostics = gql.DEFAULT
+    ) -> NoReturn:
         """Raise a syntax error, because the next token is none of the ``expected`` ones.
 
         ``meant`` is a correction for the message to suggest.
         """
         hint = f" (did you mean {meant}?)" if meant else remedy(self.values[self.at])
         message = f"{self._found()}: expected {_either(expected)}{hint}"
-        raise syntax_error(self.tokens.text, self.starts[self.at], message)
+        raise syntax_error(self.tokens.text, self.starts[self.at], message, diagnostics=diagnostics)
 
     def error(
         self,
@@ -252,10 +255,13 @@ class TokenCursor:
         at: int | None = None,
         detail: str = "UnexpectedSyntax",
         code: str | None = None,
+        diagnostics: gql.Diagnostics = gql.DEFAULT,
     ) -> NoReturn:
         """Raise a syntax error at token ``at``, by default the next one."""
         place = self.starts[self.at if at is None else at]
-        raise syntax_error(self.tokens.text, place, message, detail=detail, code=code)
+        raise syntax_error(
+            self.tokens.text, place, message, detail=detail, code=code, diagnostics=diagnostics
+        )
 
     def error_within(self, message: str, offset: int, detail: str) -> NoReturn:
         """Raise a syntax error ``offset`` characters into the next token."""

@@ -21,10 +21,12 @@ one token is possessive. So tokenizing takes linear time for any input.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 from unicodedata import category
 
+from rayft.graph import gql
 from rayft.graph.errors import CypherSyntaxError
 
 __all__ = [
@@ -39,6 +41,8 @@ __all__ = [
     "locate",
     "number_kind",
     "number_value",
+    "placed",
+    "placed_tokens",
     "syntax_error",
     "tokenize",
     "unescape_string",
@@ -193,6 +197,14 @@ def tokenize(text: str) -> Tokens:
     for _ in range(2):
         tokens.add("EOF", "", len(text), len(text))
     return tokens
+
+
+def placed_tokens(text: str) -> Iterator[tuple[int, str]]:
+    """The offset and text of each token, without comments."""
+    for match in TOKEN_PATTERN.finditer(text):
+        if match.lastgroup not in ("comment", "end"):
+            assert match.lastgroup is not None
+            yield match.start(match.lastgroup), match[match.lastgroup]
 
 
 def with_escapes_read(text: str) -> str:
@@ -408,12 +420,21 @@ def _unreadable(text: str, start: int) -> CypherSyntaxError:
     character = text[start]
     if character in "'\"":
         return syntax_error(
-            text, start, "The string that begins here is not closed", detail="UnexpectedSyntax"
+            text,
+            start,
+            "The string that begins here is not closed",
+            detail="UnexpectedSyntax",
+            diagnostics=gql.UNCLOSED_STRING,
         )
     if character == "`":
         return syntax_error(text, start, "The name in backquotes that begins here is not closed")
     if text.startswith("/*", start):
-        return syntax_error(text, start, "The comment that begins here is not closed")
+        return syntax_error(
+            text,
+            start,
+            "The comment that begins here is not closed",
+            diagnostics=gql.UNCLOSED_COMMENT,
+        )
     if character.isascii():
         return syntax_error(text, start, f"Invalid input {character!r}")
     return syntax_error(
@@ -432,9 +453,27 @@ def syntax_error(
     *,
     detail: str = "UnexpectedSyntax",
     code: str | None = None,
+    diagnostics: gql.Diagnostics = gql.DEFAULT,
 ) -> CypherSyntaxError:
     """Build a syntax error whose message points at ``offset`` in the text."""
-    return CypherSyntaxError(f"{message} {locate(text, offset)}", detail=detail, code=code)
+    return CypherSyntaxError(
+        f"{message} {locate(text, offset)}",
+        detail=detail,
+        code=code,
+        diagnostics=placed(diagnostics, text, offset),
+    )
+
+
+def placed(diagnostics: gql.Diagnostics, text: str, offset: int) -> gql.Diagnostics:
+    """Add a position in the text to the diagnostics of an error."""
+    return diagnostics._replace(position=_position(text, offset))
+
+
+def _position(text: str, offset: int) -> tuple[int, int, int]:
+    """Return the line, the column and the offset of a position, limited to the text."""
+    offset = max(0, min(offset, len(text)))
+    before = text[:offset].replace("\r\n", "\n").replace("\r", "\n")
+    return before.count("\n") + 1, len(before) - before.rfind("\n"), offset
 
 
 def locate(text: str, offset: int) -> str:
@@ -443,10 +482,8 @@ def locate(text: str, offset: int) -> str:
     The position reads ``(line L, column C (offset: O))``. Lines and columns count from one, and
     offsets from zero, all in characters. A long line is truncated around the position.
     """
-    offset = max(0, min(offset, len(text)))
-    before = text[:offset].replace("\r\n", "\n").replace("\r", "\n")
-    line = before.count("\n") + 1
-    begin = max(text.rfind("\n", 0, offset), text.rfind("\r", 0, offset)) + 1
+    line, column, offset = _position(text, offset)
+    begin = offset - column + 1
     stops = [stop for stop in (text.find("\n", offset), text.find("\r", offset)) if stop >= 0]
     stop = min(stops, default=len(text))
     left, right = "", ""
@@ -457,4 +494,4 @@ def locate(text: str, offset: int) -> str:
         stop, right = offset + _EXCERPT_CHARS, "..."
     excerpt = f'"{left}{text[shown:stop]}{right}"'.replace("\t", " ")
     caret = " " * (1 + len(left) + offset - shown) + "^"
-    return f"(line {line}, column {offset - begin + 1} (offset: {offset}))\n{excerpt}\n{caret}"
+    return f"(line {line}, column {column} (offset: {offset}))\n{excerpt}\n{caret}"

@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Final, NoReturn
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.base import TokenCursor
 
+from rayft.graph import gql
+
 __all__ = ["read_options"]
 
 _VERSIONS: Final = ("5", "25")
@@ -47,7 +49,11 @@ def read_options(parser: TokenCursor) -> tuple[str | None, str | None]:
         if parser.kinds[parser.at] in ("INTEGER", "FLOAT"):
             version = parser.values[parser.at]
             if version not in _VERSIONS:
-                _refuse(parser, f"CYPHER {version} is not supported: write CYPHER 5 or 25")
+                _refuse(
+                    parser,
+                    f"CYPHER {version} is not supported: write CYPHER 5 or 25",
+                    gql.INVALID_OPTION_VALUE,
+                )
             _note(parser, given, "cypher version", version)
             parser.at += 1
         while parser.kinds[parser.at + 1] == "=" and parser.is_name():
@@ -60,22 +66,34 @@ def _read_option(parser: TokenCursor, given: dict[str, str]) -> None:
     name = _NAMES.get(written.lower())
     if name is None:
         parser.at -= 1
-        _refuse(parser, f"Unsupported options: {written}. There are {', '.join(_OPTIONS)}")
+        _refuse(
+            parser,
+            f"Unsupported options: {written}. There are {', '.join(_OPTIONS)}",
+            gql.UNKNOWN_OPTION,
+        )
     parser.at += 1
     value = parser.any_name("the value of an option").lower()
     parser.at -= 1
     allowed = _OPTIONS[name]
     if allowed is not None and value not in allowed.split():
         valid = ", ".join(allowed.split())
-        _refuse(parser, f"{value} is not a valid option for {name}. Valid options are: {valid}")
+        _refuse(
+            parser,
+            f"{value} is not a valid option for {name}. Valid options are: {valid}",
+            gql.INVALID_OPTION_VALUE,
+        )
     _note(parser, given, name, value)
     parser.at += 1
 
 
 def _note(parser: TokenCursor, given: dict[str, str], name: str, value: str) -> None:
     if given.setdefault(name, value) != value:
-        _refuse(parser, f"Can't specify multiple conflicting values for {name}")
+        _refuse(
+            parser, f"Can't specify multiple conflicting values for {name}", gql.CONFLICTING_OPTIONS
+        )
 
 
-def _refuse(parser: TokenCursor, message: str) -> NoReturn:
-    parser.error(message, code=_ARGUMENT_ERROR)
+def _refuse(
+    parser: TokenCursor, message: str, diagnostics: gql.Diagnostics = gql.DEFAULT
+) -> NoReturn:
+    parser.error(message, code=_ARGUMENT_ERROR, diagnostics=diagnostics)

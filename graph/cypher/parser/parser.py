@@ -25,6 +25,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
+from rayft.graph import gql
 from rayft.graph.cypher.parser.clauses.columns import column_names
 from rayft.graph.cypher.parser.clauses.directives import (
     in_batches,
@@ -157,7 +158,10 @@ class Parser(ExpressionParser):
             while self.accept(";"):
                 pass
             if self.kinds[self.at] != "EOF":
-                self.error("Several statements in one text: send them one at a time")
+                self.error(
+                    "Several statements in one text: send them one at a time",
+                    diagnostics=gql.SEVERAL_STATEMENTS,
+                )
         if self.kinds[self.at] != "EOF":
             self._fail_at_end(statement)
         return statement
@@ -305,7 +309,10 @@ class Parser(ExpressionParser):
                 break
         if not clauses:
             self._check_supported()
-            self.fail("a clause such as MATCH, CREATE, MERGE, UNWIND, WITH, CALL or RETURN")
+            self.fail(
+                "a clause such as MATCH, CREATE, MERGE, UNWIND, WITH, CALL or RETURN",
+                diagnostics=gql.UNEXPECTED_END if self.kinds[self.at] == "EOF" else gql.DEFAULT,
+            )
         self.place = around
         return SingleQuery(tuple(clauses))
 
@@ -783,6 +790,7 @@ class Parser(ExpressionParser):
                     "CREATE, MERGE, SET, REMOVE, DELETE and FOREACH",
                     at=at,
                     detail="InvalidClauseComposition",
+                    diagnostics=gql.INVALID_FOREACH,
                 )
             clauses.append(clause)
         self._leave(floor)

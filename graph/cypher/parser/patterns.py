@@ -30,6 +30,7 @@ from abc import abstractmethod
 from dataclasses import replace
 from typing import Final
 
+from rayft.graph import gql
 from rayft.graph.cypher.parser.base import TokenCursor
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED
 from rayft.graph.cypher.syntax import (
@@ -534,6 +535,7 @@ class PatternParser(TokenCursor):
                 "All paths of a MATCH must have the same path mode: write it before each of them, "
                 "or put them into MATCH clauses of their own",
                 at=at,
+                diagnostics=gql.MIXED_PATH_MODES,
             )
         mode: PathMode | None = modes.pop()
         if not repeatable and mode is PathMode.WALK:
@@ -544,6 +546,7 @@ class PatternParser(TokenCursor):
                 f"REPEATABLE ELEMENTS cannot be combined with {mode.value}, which forbids that"
                 " elements repeat",
                 at=at,
+                diagnostics=gql.MATCH_MODE_WITH_PATH_MODE,
             )
         return tuple(path if path.mode is mode else replace(path, mode=mode) for path in paths)
 
@@ -603,7 +606,11 @@ class PatternParser(TokenCursor):
         self.expect(")")
         step = path.relationships[0] if len(path.relationships) == 1 else None
         if step is None:
-            self.error("A shortest path must have exactly one relationship", at=at)
+            self.error(
+                "A shortest path must have exactly one relationship",
+                at=at,
+                diagnostics=gql.SINGLE_RELATIONSHIP_REQUIRED,
+            )
         if not isinstance(step, RelationshipPattern) or step.quantified:
             self.error(
                 "shortestPath(...) takes a relationship such as -[:R*]->: "

@@ -31,8 +31,9 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, Final
 
+from rayft.graph import gql
 from rayft.graph.cypher.parser.dialect import show_meaning
-from rayft.graph.cypher.parser.lexer import ANY_NAMES, locate
+from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.parser.show import read_show
 from rayft.graph.cypher.parser.types import read_type
 from rayft.graph.cypher.syntax import (
@@ -51,7 +52,6 @@ from rayft.graph.cypher.syntax import (
     ValueType,
 )
 from rayft.graph.cypher.syntax.label_logic import names_of
-from rayft.graph.errors import CypherSyntaxError
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
@@ -406,32 +406,37 @@ def read_options(parser: Parser, kind: str) -> None:
                 at=at,
             )
         if wrong:
-            parser.error(f"{refused} {wrong}", at=at, code=_INVALID_ARGUMENTS)
+            text, diagnostics = wrong
+            parser.error(
+                f"{refused} {text}", at=at, code=_INVALID_ARGUMENTS, diagnostics=diagnostics
+            )
 
 
-def _wrong_provider(kind: str, value: Expression) -> str:
+def _wrong_provider(kind: str, value: Expression) -> tuple[str, gql.Diagnostics] | None:
     known = _PROVIDERS[kind]
     if value in [Literal(name) for name in known]:
-        return ""
+        return None
     if not isinstance(value, Literal) or not isinstance(value.value, str):
-        return "index provider. Expected a String."
-    return (
+        return "index provider. Expected a String.", gql.WRONG_TYPE
+    text = (
         f"index provider '{value.value}'. The available index providers for the given type:"
         f" [{', '.join(known)}]."
     )
+    return text, gql.INVALID_INDEX_SETTING
 
 
-def _wrong_config(kind: str, value: Expression) -> str:
+def _wrong_config(kind: str, value: Expression) -> tuple[str, gql.Diagnostics] | None:
     if not isinstance(value, MapLiteral):
-        return "index config. Expected a map."
-    if kind != "point":
-        return f"index config: {kind} indexes have no valid config values." if value.items else ""
+        return "index config. Expected a map.", gql.WRONG_TYPE
     for name, bound in value.items:
+        if kind != "point":
+            text = f"index config: {kind} indexes have no valid config values."
+            return text, gql.INVALID_INDEX_SETTING
         if not _BOUNDS.fullmatch(name):
-            return f"index config. '{name}' is an unrecognized setting."
+            return f"index config. '{name}' is an unrecognized setting.", gql.INVALID_INDEX_SETTING
         if not isinstance(bound, ListLiteral):
-            return f"index config '{name}'. Expected a list of Floats."
-    return ""
+            return f"index config '{name}'. Expected a list of Floats.", gql.WRONG_TYPE
+    return None
 
 
 # --------------------------------------------------------------------------- constraints
@@ -628,7 +633,10 @@ def _property_of(parser: Parser, variable: str) -> str:
 
 def _check_unique(parser: Parser, keys: list[str], what: str = "index") -> None:
     if len(set(keys)) < len(keys):
-        place = locate(parser.tokens.text, parser.starts[parser.at - 1])
-        raise CypherSyntaxError(
-            f"A property key is listed twice in the {what} {place}", code=_REPEATED
+        parser.error(
+            f"A property key is listed twice in the {what}",
+            at=parser.at - 1,
+            detail="",
+            code=_REPEATED,
+            diagnostics=gql.REPEATED_KEY_IN_CONSTRAINT if what == "constraint" else gql.DEFAULT,
         )

@@ -26,6 +26,7 @@ from collections.abc import Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NoReturn
 
+from rayft.graph import gql
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.syntax import (
     CallProcedure,
@@ -198,7 +199,10 @@ def _aliased(expression: Expression, yields: tuple[tuple[str, str], ...] | None)
 def _refuse_unnamed(parser: Parser, what: str, all_columns: bool) -> NoReturn:
     command = f"SHOW {what.partition(' (')[0].upper()}"
     instead = "and not YIELD *" if all_columns else f"as in {command} YIELD name"
-    parser.error(f"Beside other clauses SHOW needs YIELD with names of columns, {instead}")
+    parser.error(
+        f"Beside other clauses SHOW needs YIELD with names of columns, {instead}",
+        diagnostics=gql.INVALID_YIELD_ALL if all_columns else gql.MISSING_YIELD,
+    )
 
 
 def shown_rows(

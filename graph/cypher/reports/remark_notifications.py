@@ -11,7 +11,8 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from rayft.graph.cypher.analysis.remarks import Remark, hinted, placed_tokens
+from rayft.graph.cypher.analysis.remarks import Remark, hinted
+from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.reports.impossible_patterns import impossible_patterns
 from rayft.graph.cypher.reports.nearest_names import nearest_name
 from rayft.graph.cypher.statements.prepared import Prepared

@@ -17,6 +17,7 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Duration
 
+from rayft.graph import gql
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, too_large
 from rayft.graph.values import semantics
 from rayft.graph.values.temporal import arithmetic
@@ -52,7 +53,9 @@ def check_int(value: int) -> int:
     if INT_MIN <= value <= INT_MAX:
         return value
     raise CypherArgumentError(
-        "integer overflow: the result does not fit a 64-bit integer", code=ARITHMETIC_ERROR
+        "integer overflow: the result does not fit a 64-bit integer",
+        code=ARITHMETIC_ERROR,
+        diagnostics=gql.OVERFLOW,
     )
 
 
@@ -210,7 +213,11 @@ def divide_floats(a: float, b: float) -> float:
 
 
 def _zero_divisor() -> CypherArgumentError:
-    return CypherArgumentError("/ by zero: the divisor of integers is 0", code=ARITHMETIC_ERROR)
+    return CypherArgumentError(
+        "/ by zero: the divisor of integers is 0",
+        code=ARITHMETIC_ERROR,
+        diagnostics=gql.DIVISION_BY_ZERO,
+    )
 
 
 def _divide(a: Any, b: Any) -> Any:

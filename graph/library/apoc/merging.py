@@ -13,6 +13,7 @@ from typing import Any
 import numpy as np
 from msgspec.structs import asdict
 
+from rayft.graph import gql
 from rayft.graph.cypher.operators.writes.merge import index_for, row_keys
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import CypherArgumentError
@@ -102,6 +103,7 @@ def _refuse_unequal(properties: Map, what: str) -> None:
             raise CypherArgumentError(
                 f"Cannot merge {what} because of a {shown} value for its property '{key}'.",
                 code=_SEMANTIC,
+                diagnostics=gql.INVALID_MERGE_PATTERN,
             )
 
 
@@ -159,6 +161,7 @@ def _merge_relationship(
         raise CypherArgumentError(
             "Cannot merge a relationship, because the node at one of its ends is null.",
             code=_SEMANTIC,
+            diagnostics=gql.INVALID_MERGE_PATTERN,
         )
     held = dict(identity or {})
     _refuse_unequal(held, "a relationship")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
+from rayft.graph import gql
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.storage.index.analyzers import ANALYZERS, DEFAULT_ANALYZER
 from rayft.graph.storage.index.vectors import COSINE, EUCLIDEAN
@@ -49,7 +50,9 @@ def index_options(kind: str, options: Any) -> Options:
         config = _older_names(config)
     elif not all(isinstance(value, str | bool) for value in config.values()):
         wanted = "a map from String to Strings and Booleans"
-        raise GraphError(_wrong(kind, config, wanted).message, code=_ARGUMENTS)
+        raise GraphError(
+            _wrong(kind, config, wanted).message, code=_ARGUMENTS, diagnostics=gql.WRONG_TYPE
+        )
     known = _SETTINGS[kind]
     for name in config:
         if name not in known:
@@ -91,15 +94,20 @@ def _older_names(config: dict[str, Any]) -> dict[str, Any]:
     return found
 
 
-def _refused(text: str, kind: str = VECTOR) -> GraphError:
+def _refused(
+    text: str, kind: str = VECTOR, diagnostics: gql.Diagnostics = gql.INVALID_INDEX_SETTING
+) -> GraphError:
     """Build the error for an invalid option. As in Neo4j, its code depends on the index kind."""
-    return CypherArgumentError(text) if kind == FULLTEXT else GraphError(text, code=_ARGUMENTS)
+    if kind == FULLTEXT:
+        return CypherArgumentError(text, diagnostics=gql.WRONG_TYPE)
+    return GraphError(text, code=_ARGUMENTS, diagnostics=diagnostics)
 
 
 def _wrong(kind: str, value: Any, wanted: str) -> GraphError:
     return _refused(
         f"Could not create {kind} index with specified index config '{value}'. Expected {wanted}.",
         kind,
+        gql.WRONG_TYPE,
     )
 
 
@@ -108,7 +116,10 @@ def _integer(low: int, high: int) -> _Read:
         if type(value) is not int and value is not None:
             raise _wrong(kind, name, "an Integer")
         if value is None or not low <= value <= high:
-            raise _refused(f"'{name}' must be between {low} and {high} inclusively")
+            raise _refused(
+                f"'{name}' must be between {low} and {high} inclusively",
+                diagnostics=gql.NUMBER_OUT_OF_RANGE,
+            )
         return int(value)
 
     return read
@@ -133,7 +144,8 @@ def _analyzer(kind: str, name: str, value: Any) -> str:
         raise _wrong(kind, name, "a String")
     if value not in ANALYZERS:
         raise CypherArgumentError(
-            f"No such full-text analyzer: '{value}'. There are {', '.join(sorted(ANALYZERS))}."
+            f"No such full-text analyzer: '{value}'. There are {', '.join(sorted(ANALYZERS))}.",
+            diagnostics=gql.WRONG_TYPE,
         )
     return value
 

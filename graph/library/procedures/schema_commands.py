@@ -16,6 +16,7 @@ from collections.abc import Container, Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
+from rayft.graph import gql
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.runtime.evaluation import PARAMETER_MISSING, Context, Scope
 from rayft.graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
@@ -178,6 +179,7 @@ def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, optio
                     f"There is an index on {shown(constraint)} already, {in_the_way.info.name!r}; "
                     "drop it first, since the constraint creates its own index",
                     code="Neo.ClientError.Schema.IndexAlreadyExists",
+                    diagnostics=gql.CONSTRAINT_CONFLICTS_WITH_INDEX,
                 )
             if not root.database:
                 # The cluster may have a server of an older version, which cannot keep both the

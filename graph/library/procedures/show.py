@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rayft.graph.cypher.parser.lexer import locate
+from rayft.graph import gql
+from rayft.graph.cypher.parser.lexer import locate, placed
 from rayft.graph.cypher.parser.show import shown_rows
 from rayft.graph.cypher.syntax import (
     Clause,
@@ -46,6 +47,7 @@ def show_query(
                 f"Variable `{column}` not defined: SHOW {command.what.upper()} has the columns"
                 f" {', '.join(each for each in columns if each[0] != '@')}{place}",
                 detail="UndefinedVariable",
+                diagnostics=placed(gql.DEFAULT, text, command.position) if text else gql.DEFAULT,
             )
     projection = command.returns
     names = tuple(name for _, name in yields)

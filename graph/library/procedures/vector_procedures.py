@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph import gql
 from rayft.graph.cypher.parser.clauses.search import SEARCH_NODES, SEARCH_RELATIONSHIPS
 from rayft.graph.cypher.parser.clauses.vector_writes import VECTOR_WRITES
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
@@ -186,7 +187,8 @@ def search_vector(index: VectorIndex, query: Any) -> Floats:
     if index.dimensions not in (None, len(vector)):
         raise CypherTypeError(
             f"Vector index '{index.info.name}' has a configured dimensionality of"
-            f" {index.dimensions}, but the provided vector has dimension {len(vector)}."
+            f" {index.dimensions}, but the provided vector has dimension {len(vector)}.",
+            diagnostics=gql.VECTOR_INDEX_DIMENSIONS,
         )
     return vector
 
@@ -210,6 +212,7 @@ def _search(entity: str, name: str) -> Procedure:
                     " index is created, or put the condition in the WHERE of MATCH and write"
                     " AMONG MATCHES in place of IN.",
                     code="Neo.ClientError.Statement.PropertyNotFound",
+                    diagnostics=gql.NOT_A_FILTER_PROPERTY,
                 )
         count = search_limit(limit, skip)
         assert isinstance(index, VectorIndex)

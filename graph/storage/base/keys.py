@@ -20,7 +20,8 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
+from rayft.graph import gql
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError, NestedValueError
 from rayft.graph.limits import (
     LIST_LENGTH_MAX,
     NESTED_LEVELS_MAX,
@@ -48,6 +49,7 @@ Key = Hashable
 INT64_MIN = -(2**63)
 INT64_MAX = 2**63 - 1
 NESTED_REMEDY = "ALTER DATABASE name SET OPTION nestedProperties true"
+_NOT_STORABLE = "Property values can only be of primitive types or arrays thereof. Encountered:"
 
 _TRUE: Key = ("boolean", True)
 _FALSE: Key = ("boolean", False)
@@ -138,7 +140,7 @@ def property_value(value: Any, nested: bool = False) -> Any:
     elif isinstance(value, (list, tuple)):
         return _property_list(value)
     elif isinstance(value, dict):
-        raise _needs_option("a value of type Map")
+        raise _needs_option("a value of type Map", gql.UNSTORABLE_VALUE)
     else:
         raise _not_storable(f"a value of type {type(value).__name__}")
     return value
@@ -228,13 +230,12 @@ def _member_types(values: Sequence[Any], classes: set[type]) -> set[str]:
 
 
 def _not_storable(what: str) -> CypherTypeError:
-    return CypherTypeError(
-        f"Property values can only be of primitive types or arrays thereof. Encountered: {what}."
-    )
+    return CypherTypeError(f"{_NOT_STORABLE} {what}.", diagnostics=gql.UNSTORABLE_VALUE)
 
 
-def _needs_option(what: str) -> CypherTypeError:
-    return _not_storable(f"{what}. A database stores such values after {NESTED_REMEDY}")
+def _needs_option(what: str, diagnostics: gql.Diagnostics = gql.UNSTORABLE_LIST) -> CypherTypeError:
+    message = f"{_NOT_STORABLE} {what}. A database stores such values after {NESTED_REMEDY}."
+    return NestedValueError(message, diagnostics=diagnostics)
 
 
 def _beyond_limit(limit: str) -> LimitError:

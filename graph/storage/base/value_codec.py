@@ -47,6 +47,7 @@ import pytz  # type: ignore[import-untyped]
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.graph import gql
 from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
 from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.values import UUID, NumberVector
@@ -250,7 +251,8 @@ def _write_structure(out: bytearray, value: Any) -> None:
     else:
         raise CypherTypeError(
             "Property values can only be of primitive types or arrays thereof. Encountered: a "
-            f"value of type {type(value).__name__}."
+            f"value of type {type(value).__name__}.",
+            diagnostics=gql.UNSTORABLE_VALUE,
         )
 
 

@@ -20,6 +20,7 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph import gql
 from rayft.graph.errors import ConstraintError, RequiredPropertyError
 from rayft.graph.storage.base.property_types import first_of_other_type, shown_value, type_of
 from rayft.graph.storage.index.entries import Index
@@ -100,7 +101,11 @@ def _taken(index: Index, owner: int, values: list[Any]) -> ConstraintError:
     names = ", ".join([f"`{name}`" for name in info.properties])
     noun = "property" if index.single else "properties"
     shown = ", ".join(map(shown_value, values))
-    return ConstraintError(f"{_entity(info, owner, 'already exists')} and {noun} {names} = {shown}")
+    return ConstraintError(
+        f"{_entity(info, owner, 'already exists')} and {noun} {names} = {shown}",
+        diagnostics=gql.NOT_UNIQUE,
+        entity=(info.entity, owner),
+    )
 
 
 def _entity(rule: IndexInfo | ConstraintInfo, owner: int, verb: str = "") -> str:

@@ -18,6 +18,7 @@ from collections.abc import MutableMapping
 
 import numpy as np
 
+from rayft.graph import gql
 from rayft.graph.errors import (
     ConstraintError,
     GraphError,
@@ -236,6 +237,7 @@ def _exists(schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | N
     info: IndexInfo | ConstraintInfo = schema.constraints[name] if index is None else index.info
     place = (info.entity, info.label, info.properties)
     what = "constraint" if index is None or index.unique else "index"
+    diagnostics = gql.DEFAULT
     if place != (wanted.entity, wanted.label, wanted.properties):
         code = f"{what.capitalize()}WithNameAlreadyExists"
         text = f"{what.capitalize()} {name!r} already exists, on {shown(info)}"
@@ -249,7 +251,8 @@ def _exists(schema: Schema, wanted: IndexSpec | ConstraintSpec, index: Index | N
         text = f"There already exists a{found} on {shown(info)}: {info.name!r}"
         if what == "constraint" and isinstance(wanted, IndexSpec):
             text += ", which has this index"
-    return SchemaError(text, code=f"Neo.ClientError.Schema.{code}")
+            diagnostics = gql.INDEX_CONFLICTS_WITH_CONSTRAINT
+    return SchemaError(text, code=f"Neo.ClientError.Schema.{code}", diagnostics=diagnostics)
 
 
 # constraints
@@ -300,10 +303,15 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
     if same:
         code = "EquivalentSchemaRule" if same[0] == info else "Constraint"
         equal = (same[0].kind, same[0].type) == (info.kind, info.type)
+        if same[0] == info:
+            diagnostics = gql.EQUIVALENT_CONSTRAINT
+        else:
+            diagnostics = gql.DEFAULT if equal else gql.CONFLICTING_CONSTRAINT
         raise SchemaError(
             f"{'An equivalent' if equal else 'A conflicting'} constraint already exists: "
             f"{same[0].name!r} on {shown(info)}",
             code=f"Neo.ClientError.Schema.{code}AlreadyExists",
+            diagnostics=diagnostics,
         )
     raise _exists(schema, op.spec, named)
 

@@ -18,6 +18,7 @@ from typing import Any
 import numpy as np
 from msgspec import Struct
 
+from rayft.graph import gql
 from rayft.graph.errors import ConflictError, ConnectedNodeError, GraphError
 from rayft.graph.limits import ID_MAX
 from rayft.graph.storage.base.distinct import among, distinct
@@ -167,7 +168,10 @@ class _Ids(Struct):
                 raise self._twice()
 
     def _gone(self, one: int) -> ConflictError:
-        return ConflictError(f"{self.what} {one} does not exist any more; retry the transaction")
+        return ConflictError(
+            f"{self.what} {one} does not exist any more; retry the transaction",
+            entity=(self.what, one),
+        )
 
     def _twice(self) -> GraphError:
         return GraphError(f"a write set creates one {self.what} twice")
@@ -225,5 +229,6 @@ def check_connected(root: IndexReads) -> None:
 def _still_connected(node: int) -> ConnectedNodeError:
     return ConnectedNodeError(
         f"Cannot delete node<{node}>, because it still has relationships. To delete this node, "
-        "you must first delete its relationships."
+        "you must first delete its relationships.",
+        diagnostics=gql.RELATIONSHIPS_STILL_EXIST,
     )

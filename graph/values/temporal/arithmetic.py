@@ -18,6 +18,7 @@ from typing import Any
 
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.graph import gql
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
@@ -69,7 +70,9 @@ def exact_duration(months: int, days: int, nanos: int) -> Duration:
     try:
         return Duration(months=months, days=days, nanoseconds=nanos)
     except ValueError:
-        raise CypherArgumentError("The duration is out of range: use a shorter one.") from None
+        raise CypherArgumentError(
+            "The duration is out of range: use a shorter one.", diagnostics=gql.DURATION_OVERFLOW
+        ) from None
 
 
 def _nanos(duration: Duration) -> int:

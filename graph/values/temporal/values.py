@@ -26,7 +26,8 @@ from zoneinfo import ZoneInfo
 import pytz  # type: ignore[import-untyped]
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.errors import CypherArgumentError
+from rayft.graph import gql
+from rayft.graph.errors import CypherArgumentError, InvalidOffsetError
 from rayft.graph.values.temporal.wide_dates import (
     date_of_ordinal,
     like_ordinal,
@@ -77,7 +78,10 @@ Moment = DateTime | int
 def fixed_zone(seconds: int) -> native.tzinfo:
     """The zone of a constant offset in seconds east of Greenwich, at most 18 hours."""
     if abs(seconds) > OFFSET_SECONDS_MAX:
-        raise CypherArgumentError("A time zone offset must be between -18:00 and +18:00.")
+        raise InvalidOffsetError(
+            "A time zone offset must be between -18:00 and +18:00.",
+            diagnostics=gql.INVALID_TEMPORAL,
+        )
     return UTC if seconds == 0 else native.timezone(native.timedelta(seconds=seconds))
 
 

@@ -17,6 +17,7 @@ from typing import Any
 
 from neo4j.time import Date, DateTime
 
+from rayft.graph import gql
 from rayft.graph.errors import CypherArgumentError
 
 __all__ = [
@@ -102,7 +103,10 @@ def make_date(year: int, month: int, day: int) -> Date:
     if 1 <= year <= 9999:
         return Date(year, month, day)
     if abs(year) > YEAR_MAX:
-        raise CypherArgumentError(f"A date must lie in the years -{YEAR_MAX} to {YEAR_MAX}.")
+        raise CypherArgumentError(
+            f"A date must lie in the years -{YEAR_MAX} to {YEAR_MAX}.",
+            diagnostics=gql.YEAR_OUT_OF_RANGE,
+        )
     wide = object.__new__(WideDate)
     wide.wide_ordinal = ordinal_of(year, month, day)
     wide.wide_parts = (year, month, day)

@@ -10,6 +10,7 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.bolt import errors, gql_errors, status
 from rayft.graph import errors as graph_errors
+from rayft.graph import gql
 
 CODES = sorted(
     getattr(status, name) for name in status.__all__ if name.isupper() and name != "GQL_STATUSES"
@@ -83,7 +84,7 @@ def test_what_drivers_make_of_a_gql_failure(code: str, detail: str) -> None:
     kind = kinds.get((code.split(".") * 2)[1], "DATABASE_ERROR")
     assert error.gql_raw_classification == kind
     cause = error.__cause__
-    of_code = gql_errors.chain(code, "m", "")[1] or None
+    of_code = gql_errors.chain(code, "", gql.DEFAULT)[1] or None
     assert getattr(cause, "gql_status", None) == (
         of_code or ("42N62" if detail == "UndefinedVariable" else None)
     )

@@ -177,5 +177,7 @@ def value_of(reply: Reply) -> Any:
 
 def _checked(reply: Reply) -> Reply:
     if reply.status is Status.FAILED:
-        raise GraphError(reply.body.decode(), code=reply.head.decode())
+        raise GraphError(
+            reply.body.decode(), code=reply.head.decode(), diagnostics=reply.failure_diagnostics()
+        )
     return reply

@@ -99,7 +99,7 @@ async def execute(caller: Caller, step: Execute) -> Reply | requests.Statement:
     try:
         return await _execute(CommandContext(caller, step))
     except GraphError as error:
-        raise RequestFailed(error.code, error.message) from None
+        raise RequestFailed(error.code, error.message, diagnostics=error.diagnostics) from None
 
 
 async def _execute(context: CommandContext) -> Reply | requests.Statement:

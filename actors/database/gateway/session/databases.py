@@ -167,7 +167,7 @@ def _ask(delivery: Delivery, client: Client, name: str) -> Steps[Reply]:
 
 def _name_in(reply: Reply) -> str:
     if reply.status is Status.FAILED:
-        raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
+        raise RequestFailed.from_reply(reply)
     if reply.status is not Status.DONE:
         raise ServerLost
     return decode_records(unpack(reply.body, 0, RESULTS)[0])[0].name

@@ -16,9 +16,11 @@ from typing import Any
 from rayft.actors.base.errors import NoLeader, NotDone, OutcomeUnknown, Overloaded, RayftError
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster import error_texts
+from rayft.actors.database.rpc.replies import Reply
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.messages import Commit, Discard, Failure, Ignored, Pull, Run
+from rayft.graph import gql
 from rayft.graph.errors import GraphError
 
 __all__ = ["RequestFailed", "failure_of", "interrupted", "leader_switched", "rows_lost"]
@@ -27,11 +29,20 @@ __all__ = ["RequestFailed", "failure_of", "interrupted", "leader_switched", "row
 class RequestFailed(Exception):
     """An error that the client gets as FAILURE. The request had no effect."""
 
-    def __init__(self, code: str, message: str, detail: str = "") -> None:
+    def __init__(
+        self, code: str, message: str, detail: str = "", diagnostics: gql.Diagnostics = gql.DEFAULT
+    ) -> None:
         super().__init__(message)
         self.code = code
         self.message = message
         self.detail = detail
+        self.diagnostics = diagnostics
+
+    @staticmethod
+    def from_reply(reply: Reply) -> RequestFailed:
+        """The error in a server's FAILED reply."""
+        code, message, detail = reply.head.decode(), reply.body.decode(), reply.tail.decode()
+        return RequestFailed(code, message, detail, reply.failure_diagnostics())
 
 
 class LeaderGone(RequestFailed):
@@ -63,7 +74,8 @@ def failure_of(error: Exception, *, routed: bool = False, own_timeout: bool = Fa
         code = codes.TRANSACTION_TIMED_OUT_BY_CLIENT
     if routed and isinstance(error, (LeaderGone, NoLeader)):
         code = codes.NOT_A_LEADER
-    return Failure(code, message, error.detail if isinstance(error, RequestFailed) else "")
+    detail = error.detail if isinstance(error, RequestFailed) else ""
+    return Failure(code, message, detail, getattr(error, "diagnostics", gql.DEFAULT))
 
 
 def interrupted(request: Any) -> Failure | Ignored:

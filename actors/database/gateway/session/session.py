@@ -71,6 +71,7 @@ from rayft.bolt.notifications import chosen
 from rayft.bolt.packer import pack
 from rayft.bolt.records import decode_parameters, encode_message, success_prefix
 from rayft.bolt.states import INTERRUPTIBLE
+from rayft.graph import gql
 from rayft.graph.cypher.syntax.commands import (
     BackupDatabase,
     Command,
@@ -299,7 +300,7 @@ class Session:
         self._succeed()
 
     def _refuse(self, request: bolt.InvalidRequest) -> None:
-        raise RequestFailed(request.code, request.message)
+        raise RequestFailed(request.code, request.message, diagnostics=request.diagnostics)
 
     def _route(self, request: bolt.Route) -> Steps[None]:
         self.client.act_as(request.imp_user, self._clock())
@@ -307,7 +308,10 @@ class Session:
             name = session_name(self._delivery, self.client, request.db)
             database = yield from real_name(self._delivery, self.client, name)
         except RequestFailed as error:
-            raise RequestFailed(error.code, f"No routing table. {error.message}") from None
+            status = gql.NO_ROUTING_TABLE if error.code == codes.DATABASE_NOT_FOUND else gql.DEFAULT
+            raise RequestFailed(
+                error.code, f"No routing table. {error.message}", diagnostics=status
+            ) from None
         # Drivers look the table up under the name that they have asked for.
         delivery = yield from self._delivery.locator.locate(self.client, database)
         table = yield from delivery.routing_table(request.db or database)

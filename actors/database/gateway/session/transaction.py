@@ -375,5 +375,5 @@ def _succeeded(reply: Reply) -> Reply:
     if reply.status in SUCCESSES:
         return reply
     if reply.status is Status.FAILED:
-        raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
+        raise RequestFailed.from_reply(reply)
     raise NotLeader(error_texts.REFUSED)

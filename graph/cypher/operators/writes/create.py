@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from rayft.graph import gql
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, entity_ids, slices
 from rayft.graph.cypher.operators.writes.statement_writer import (
@@ -121,7 +122,8 @@ def _end(columns: dict[str, Vector], relationship: RelationshipTemplate, name: s
         kind = f" of type :{relationship.type}" if relationship.type else ""
         raise CypherArgumentError(
             f"Cannot create a relationship{kind}, because the node{shown}"
-            " at one of its ends is null."
+            " at one of its ends is null.",
+            diagnostics=gql.NULL_END_NODE,
         )
     return ids
 

@@ -19,6 +19,7 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph import gql
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import (
     Execution,
@@ -92,6 +93,7 @@ def _refuse_unequal(columns: dict[str, Vector], what: str) -> None:
                 f"Cannot merge {what} because of a {value} value for its property '{key}'."
                 " Filter out such rows first, or leave the property out of the pattern.",
                 code=SEMANTIC_ERROR,
+                diagnostics=gql.INVALID_MERGE_PATTERN,
             )
 
 
@@ -438,7 +440,8 @@ def _bound_end(chunk: Chunk, name: str) -> IntArray:
     if valid is not None and not valid.all():
         raise CypherArgumentError(
             f"Cannot merge a relationship, because the node `{written_name(name)}` at one of its"
-            " ends is null."
+            " ends is null.",
+            diagnostics=gql.NULL_END_NODE,
         )
     return ids
 

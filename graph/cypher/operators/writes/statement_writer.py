@@ -93,9 +93,12 @@ class StatementWriter:
         try:
             counted = self.root.apply(step, partial=True)
         except ConflictError as error:
+            if error.entity is None:
+                raise
             # Nobody else changes this root, so this transaction has itself deleted the entity.
+            kind, deleted = error.entity
             raise CypherArgumentError(
-                f"{str(error.message).split(';')[0]}: this transaction has deleted it.",
+                f"{kind} {deleted} does not exist any more: this transaction has deleted it.",
                 code=ENTITY_NOT_FOUND,
             ) from error
         self.counters.add(counted if counters is None else counters)

@@ -8,8 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from rayft.graph.cypher.parser.lexer import ANY_NAMES, locate
-from rayft.graph.errors import CypherSyntaxError
+from rayft.graph.cypher.parser.lexer import ANY_NAMES
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
@@ -42,10 +41,10 @@ def read_use(parser: Parser) -> None:
         parser.uses[parser.starts[begin], parser.ends[parser.at - 1]] = name.lower()
         parser.after_use = True
     elif name.lower() not in _DEFAULT_NAMES:
-        raise CypherSyntaxError(
+        parser.error(
             f"The database '{name}' cannot be reached from here. USE can select another database "
-            "only at the start of a query that a client sends "
-            f"{locate(parser.tokens.text, parser.starts[at])}",
+            "only at the start of a query that a client sends",
+            at=at,
             detail="DatabaseNotFound",
             code="Neo.ClientError.Database.DatabaseNotFound",
         )

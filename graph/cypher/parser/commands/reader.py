@@ -188,7 +188,9 @@ class CommandReader:
             self.parser.fail(*expected)
         except CypherSyntaxError as error:
             message = f"{error.message}\nWrite it as: {self._usage}"
-            raise CypherSyntaxError(message, detail=error.detail) from None
+            raise CypherSyntaxError(
+                message, detail=error.detail, diagnostics=error.diagnostics
+            ) from None
 
     def error(self, problem: str) -> NoReturn:
         """Raise a syntax error. ``problem`` must not quote a command that may hold a password."""

@@ -8,6 +8,7 @@ from random import Random
 import pytest
 from neo4j.time import DateTime
 
+from rayft.actors.database.rpc.former_failures import former_diagnostics
 from rayft.bolt.status import gql_failure
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
@@ -48,7 +49,9 @@ ArgumentError 22007 - RETURN date({year: 2020, month: 13})
 TypeError 22G05 - RETURN date({year: 2020, hour: 1})
 TypeError 22G05 - RETURN time(date('2020-01-01'))
 TypeError 22G05 - RETURN localdatetime({epochMillis: 1})
-TypeError 22N38 22N01 UNWIND [duration('P1D'), 0] AS x RETURN sum(x)
+TypeError 22G08 22N40 RETURN duration({days: 'a'})
+ArgumentError 22G03 22N01 OPTIONAL MATCH (a:Nobody) CREATE (a)-[:R]->()
+ArgumentError 22NBE - RETURN vector([], 2, FLOAT32)
 SyntaxError 22G03 22N27 RETURN toInteger(date('2020-01-01') - duration('P1D'))
 RepeatedPropertyInCompositeSchema 22N76 - CREATE INDEX FOR (n:A) ON (n.a, n.a)
 SyntaxError 22G03 22N27 RETURN size(1)
@@ -197,6 +200,34 @@ def test_mistakes(graph: tuple[Root, IdAllocator], line: str) -> None:
     with pytest.raises(GraphError) as raised:
         run(root.fork(), allocator, text)
     error = raised.value
-    failure = gql_failure(error.code, error.message, getattr(error, "detail", ""))
+    failure = gql_failure(
+        error.code, error.message, getattr(error, "detail", ""), error.diagnostics
+    )
     found = failure.get("cause", {}).get("gql_status", "-")
     assert (error.code.rsplit(".", 1)[-1], failure["gql_status"], found) == (code, status, cause)
+    # A client gets the same failure if the server is one of release 0.7.0.
+    former = former_diagnostics(error.code, error.message)
+    assert gql_failure(error.code, error.message, getattr(error, "detail", ""), former) == failure
+
+
+@pytest.mark.parametrize(
+    ("template", "innocent", "tricky"),
+    [
+        ("RETURN date('{}')", "today", "an offset"),
+        ("RETURN assert(false, '{}')", "no", "the age must not be 0"),
+        ("RETURN date.truncate('{}', date())", "eon", "vector.similarity"),
+        ("RETURN date.truncate('{}', date())", "eon", "(line 7, column 7 (offset: 7))"),
+        ("RETURN date({{year: 2000, `{}`: 1}})", "eon", "the percentile must"),
+        ("MATCH (`{0}`) MATCH ()-[`{0}`]->() RETURN 1", "n", "x for LIMIT but"),
+    ],
+)
+def test_the_words_of_a_user_do_not_decide_a_status(graph, template, innocent, tricky):
+    def failure(words):
+        with pytest.raises(GraphError) as raised:
+            run(graph[0].fork(), graph[1], template.format(words))
+        error = raised.value
+        found = gql_failure(error.code, error.message, "", error.diagnostics)
+        cause = found.get("cause", {}).get("gql_status")
+        return error.code, found["gql_status"], cause, "_position" in found["diagnostic_record"]
+
+    assert failure(tricky) == failure(innocent)
