@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
+from functools import lru_cache
 from itertools import pairwise
 from typing import Any, Final
 
@@ -41,6 +42,7 @@ __all__ = [
     "QueryWithTables",
     "TransactionUse",
     "classify",
+    "commits_in_batches",
     "database_of_triggers",
     "rules_of",
     "runs_on_system",
@@ -61,6 +63,8 @@ _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/
 _MAY_NEED_ITS_OWN: Final = re.compile(
     r"index|constraint|ttl|trigger|schema|transactions|periodic|drop|alter|\\u"
 )
+# A prefilter: a lowercased query without a match does not commit in batches.
+_MAY_COMMIT: Final = re.compile(r"transactions|periodic|drop|\\u")
 _NAMES_DATABASE: Final = re.compile(r"apoc\.trigger\.(install|drop|dropAll|start|stop|show)")
 _SCHEMA_PROCEDURE: Final = re.compile(
     r"(apoc\.)?schema\.assert|db\.index\.\w+\.(create|drop)\w*|(@\w+ |apoc\.)trigger.*"
@@ -145,12 +149,13 @@ def database_of_triggers(text: str, parameters: Callable[[], Mapping[str, Any]])
 
     Neo4j requires such calls in the database ``system``. Here they run in the named database.
     """
-    if "apoc.trigger." not in text or len(text) > COMMAND_CHARS_MAX:
+    if ("trigger" not in text and "\\u" not in text) or len(text) > COMMAND_CHARS_MAX:
         return ""
     try:
         nodes = all_nodes(parse(text))
     except CypherError:
-        return DEFAULT_DATABASE  # running the statement there reports the error
+        # Running the statement in that database reports the error.
+        return DEFAULT_DATABASE if "apoc.trigger." in text else ""
     for node in nodes:
         if isinstance(node, CallProcedure) and _NAMES_DATABASE.fullmatch(node.name):
             first = node.arguments[0] if node.arguments else None
@@ -178,10 +183,42 @@ def transaction_use(text: str) -> TransactionUse:
         return TransactionUse.OWN if isinstance(statement, SchemaCommand) else TransactionUse.SHARED
     clauses = [clause for part in statement.parts for clause in part.clauses]
     calls = [clause.name.lower() for clause in clauses if isinstance(clause, CallProcedure)]
-    if any(isinstance(each, CallSubquery) and each.transactions for each in clauses):
+    if _has_batches(statement):
         return TransactionUse.SEVERAL
     changes_schema = any(map(_SCHEMA_PROCEDURE.fullmatch, calls))
     return TransactionUse.OWN if changes_schema else TransactionUse.SHARED
+
+
+def commits_in_batches(text: str) -> bool:
+    """Whether a query commits several transactions, and so cannot have an idempotency key.
+
+    The answer is also True for some texts that do not parse here. A newer server may accept them.
+    """
+    if not _MAY_COMMIT.search(text.lower()):
+        return False
+    parses = _parses_to_batches if len(text) <= QUERY_CHARS_MAX else _parses_to_batches.__wrapped__
+    return parses(text)
+
+
+@lru_cache(maxsize=QUERIES_MAX)
+def _parses_to_batches(text: str) -> bool:
+    try:
+        statement = parse(without_use(text))
+    except CypherError:
+        return True
+    return isinstance(statement, Query) and _has_batches(statement)
+
+
+def _has_batches(query: Query) -> bool:
+    clauses = [clause for part in query.parts for clause in part.clauses]
+    if any(isinstance(each, CallSubquery) and each.transactions for each in clauses):
+        return True
+    if not any(isinstance(each, CallProcedure) for each in clauses):
+        return False
+    # Imported late, because a client rarely needs the libraries.
+    from rayft.graph.library.apoc.periodic import has_periodic_call
+
+    return has_periodic_call(query)
 
 
 def _classify(text: str) -> Command | None:

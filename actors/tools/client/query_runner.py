@@ -20,7 +20,6 @@ from __future__ import annotations
 import itertools
 import os
 import random
-import re
 import secrets
 import threading
 import time
@@ -31,7 +30,13 @@ from typing import Any, NamedTuple, NoReturn
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.execution.query_settings import READ_LEVELS
-from rayft.actors.database.statements.classification import classify, rules_of, use_clauses
+from rayft.actors.database.statements.classification import (
+    QueryWithTables,
+    classify,
+    commits_in_batches,
+    rules_of,
+    use_clauses,
+)
 from rayft.actors.tools.client.asynchronous import Aside
 from rayft.actors.tools.client.bolt_connection import (
     BoltConnection,
@@ -46,7 +51,13 @@ from rayft.actors.tools.client.handle_result import FIRST_ROWS, Result, RowStrea
 from rayft.actors.tools.client.interruption import ROLLED_BACK, STOPPED, await_command, end_write
 from rayft.actors.tools.client.parameters import packed
 from rayft.bolt import status as codes
-from rayft.graph.cypher.syntax.commands import TransactionControl
+from rayft.graph.cypher.syntax.commands import (
+    Command,
+    ShowOutcome,
+    ShowTransactions,
+    TerminateTransactions,
+    TransactionControl,
+)
 from rayft.graph.errors import ErrorText
 
 __all__ = ["NOT_OPEN", "QueryOptions", "QueryRunner", "TransactionSession", "retry_pauses"]
@@ -67,12 +78,6 @@ _SNAPSHOT_KEY, _PART_KEY = (
     "rayft.snapshot",
     "rayft.part",
 )  # see actors/database/gateway/session/options.py
-# Matches statements that get no idempotency key, because they span or manage transactions.
-_NAMELESS = re.compile(
-    r"\bTRANSACTIONS?\b|\bperiodic(`?\.|\s+commit\b)|\bDROP\s+GRAPH\b", re.IGNORECASE
-)
-# This statement is idempotent.
-_OUTCOME = re.compile(r"\s*SHOW\s+TRANSACTION\s+OUTCOME\b", re.IGNORECASE)
 
 
 class QueryOptions(NamedTuple):
@@ -150,15 +155,21 @@ class QueryRunner:
         if keyword == "BEGIN":
             begun.add(self.database, session := TransactionSession(self, options))
             return session.empty_result()
-        changes = command is not None and not all(rule.read_mode for rule in rules_of(command))
-        return self._run_alone(text, parameters, options, changes and not options.only_reads)
+        return self._run_alone(text, parameters, options, command)
 
     def _run_alone(
-        self, text: str, parameters: Mapping[str, Any], options: QueryOptions, is_command: bool
+        self,
+        text: str,
+        parameters: Mapping[str, Any],
+        options: QueryOptions,
+        command: Command | None,
     ) -> Result:
-        repeats = options.only_reads or options.transaction_id is not None or _OUTCOME.match(text)
+        """Run a statement in autocommit mode. ``command`` is None if it is a query."""
+        changes = command is not None and not all(rule.read_mode for rule in rules_of(command))
+        is_command = changes and not options.only_reads
+        repeats = options.only_reads or options.transaction_id is not None or _is_inquiry(command)
         own_key = ""
-        if not (repeats or is_command or _NAMELESS.search(text)):
+        if not (repeats or is_command) and _takes_key(text, command):
             repeats, own_key = True, self.new_name()
             options = options._replace(transaction_id=own_key)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
@@ -309,7 +320,7 @@ class QueryRunner:
         text, values = "SHOW TRANSACTION OUTCOME $name", {"name": name}
         if since is not None:
             text, values["since"] = f"{text} SINCE $since", bookmark_of(since)
-        return self._run_alone(text, values, QueryOptions(), is_command=False)
+        return self._run_alone(text, values, QueryOptions(), classify(text))
 
 
 class TransactionSession:
@@ -524,6 +535,18 @@ _KEEPS_BREAKING = "The database closes each connection before it answers"
 _TRANSACTION_LOST = (
     "The connection of this transaction was lost. Nothing of the transaction was done; run it again"
 )
+
+
+def _is_inquiry(command: Command | None) -> bool:
+    """Whether a statement only asks about transactions. It is resent without a key of its own."""
+    return command is not None and isinstance(command.action, (ShowOutcome, ShowTransactions))
+
+
+def _takes_key(text: str, command: Command | None) -> bool:
+    """Whether an idempotency key makes it safe to resend a statement."""
+    if command is None or isinstance(command.action, QueryWithTables):
+        return not commits_in_batches(text)
+    return not isinstance(command.action, TerminateTransactions)
 
 
 def retry_pauses(deadline: float) -> Iterator[float]:

@@ -11,6 +11,8 @@ from rayft.actors.database.statements.classification import (
     ProcedureCalls,
     QueryWithTables,
     classify,
+    commits_in_batches,
+    database_of_triggers,
     runs_on_system,
     transaction_use,
 )
@@ -106,7 +108,16 @@ def test_what_may_be_asked_of_system(query: str, allowed: bool) -> None:
         ("RENAME USER ada TO kay", "OWN"),
         ("MATCH (n) CALL (n) { DELETE n } IN /* ! */ $n CONCURRENT TRANSACTIONS", "SEVERAL"),
         ("USING PERIODIC COMMIT 5 UNWIND $rows AS row CREATE ()", "SEVERAL"),
+        ("CALL apoc . periodic . iterate('RETURN 1 AS x', 'CREATE ()', {})", "SEVERAL"),
+        ("USE sales DROP /* all */ GRAPH", "SEVERAL"),
+        ("CREATE (:Transactions {periodic: 'drop graph'}) // in transactions", "SHARED"),
     ],
 )
 def test_which_transactions_a_statement_needs(text: str, use: str) -> None:
     assert transaction_use(text).name == use
+    assert commits_in_batches(text) is (use == "SEVERAL")
+
+
+@pytest.mark.parametrize("name", ["apoc.trigger.show", "apoc . /* ! */ `trigger`.show"])
+def test_a_call_of_triggers_names_its_database(name):
+    assert database_of_triggers(f"CALL {name}('sales')", dict) == "sales"

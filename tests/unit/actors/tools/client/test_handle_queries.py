@@ -310,6 +310,35 @@ def test_a_request_that_breaks_each_connection_is_given_up(
         pass
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "CREATE (:Transaction {id: 1})",
+        "CREATE (transactions {note: 'drop graph'})",
+        "CREATE () // replaces periodic commit",
+    ],
+)
+def test_a_write_is_resent_whatever_its_words(db, monkeypatch, text):
+    run = BoltConnection.run
+
+    def lose_answer(connection, *request):
+        monkeypatch.setattr(BoltConnection, "run", run)
+        run(connection, *request)
+        connection.succeeded()
+        raise ConnectionLost("the server closed the connection", sent=True)
+
+    monkeypatch.setattr(BoltConnection, "run", lose_answer)
+    db.query(text)
+    assert count(db) == 1
+
+
+def test_batches_get_no_key_however_they_are_written(db):
+    db.query("CALL apoc.periodic /* ! */ .iterate('RETURN 1 AS x', 'CREATE ()', {})")
+    assert count(db) == 1
+    db.query("DROP /* everything */ GRAPH")
+    assert count(db) == 0
+
+
 def test_the_question_after_a_lost_commit_is_asked_again(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
