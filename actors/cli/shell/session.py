@@ -7,7 +7,6 @@ so no part of a transaction is ever done on its own.
 
 from __future__ import annotations
 
-import re
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -27,6 +26,7 @@ from rayft.actors.tools.client.display.running import indicator
 from rayft.actors.tools.client.display.summaries import changes, note_line, notes, plan_text
 from rayft.actors.tools.client.display.tables import Row
 from rayft.bolt import status as codes
+from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 from rayft.graph.cypher.syntax.literals import cypher_name, shown
 
@@ -38,8 +38,6 @@ RETRY_PAUSE_SECONDS: Final = 0.5
 FETCH_ROWS: Final = 1_000
 SOURCES_DEPTH_MAX: Final = 20  # the nesting limit for scripts that run scripts
 _PIECE_CHARS: Final = 1 << 16
-_USE_DATABASE: Final = re.compile(r"\s*USE\s+DATABASE\s+([^\s;]+)[\s;]*", re.IGNORECASE)
-_USE_ALONE: Final = re.compile(r"\s*USE\s+([^\s;]+)[\s;]*", re.IGNORECASE)
 _SCHEMA: Final = (
     "CALL db.schema.nodeTypeProperties() YIELD nodeLabels, propertyName "
     "RETURN nodeLabels AS labels, collect(propertyName) AS properties",
@@ -104,11 +102,11 @@ class ShellSession:
         try:
             if statement.is_command:
                 self._command(statement.text)
-            elif name := _database_switched_to(statement.text):
-                self._use(name)
-            elif alone := _USE_ALONE.fullmatch(statement.text):
+            elif len(used := _after_use(statement.text)) == 2 and used[0].upper() == "DATABASE":
+                self._use(used[1])  # Memgraph's spelling of :use
+            elif len(used) == 1:
                 self._spoil()
-                raise Failed(f"USE must be followed by a query. To switch, type :use {alone[1]}")
+                raise Failed(f"USE must be followed by a query. To switch, type :use {used[0]}")
             else:
                 self._query(statement.text)
         except (Neo4jError, DriverError, Interrupted) as error:
@@ -339,10 +337,21 @@ def script_pieces(file: Any) -> Iterator[str]:
         yield "".join(lines)
 
 
-def _database_switched_to(text: str) -> str:
-    """The name in Memgraph's USE DATABASE, which the shell treats as ``:use``; else empty."""
-    found = _USE_DATABASE.fullmatch(text)
-    return found[1] if found else ""
+def _after_use(text: str) -> list[str]:
+    """Return the words after a leading USE; none for another statement.
+
+    Tokens that touch form one word, as in ``my-graph``.
+    """
+    tokens = placed_tokens(text)
+    if next(tokens, (0, ""))[1].upper() != "USE":
+        return []
+    words: list[str] = []
+    end = 0
+    for start, written in tokens:
+        if written != ";":
+            words.append(words.pop() + written if start == end else written)
+        end = start + len(written) if words else 0
+    return words
 
 
 def _assignment(text: str) -> tuple[str, str]:

@@ -8,21 +8,24 @@ Statements that the handle generates, such as those of an import, bypass all of 
 from __future__ import annotations
 
 import inspect
-import re
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import wraps
+from itertools import islice, pairwise
 from typing import Any, Final, TypeVar, cast
 
 from rayft.actors.tools.client.display.running import indicator, is_watched
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.parameters import ParameterError
+from rayft.graph.cypher.parser.lexer import placed_tokens
+from rayft.graph.cypher.parser.scripts import split_script
+from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["with_feedback"]
 
 # The label prefix of the handle's bookkeeping nodes. Most graphs lack these labels, so warnings
 # about statements that use them are suppressed.
-_OWN_LABEL: Final = ":Rayft"
+_OWN_LABEL: Final = "Rayft"
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -43,7 +46,7 @@ def with_feedback(method: F) -> F:
         except Exception as error:
             _explain(error, text, more, [name for name in own if name in keywords])
             raise  # a bare raise adds no frame to the traceback
-        if _OWN_LABEL not in text:
+        if not _has_own_label(text):
             result._report(text, sys._getframe().f_back)
         return result
 
@@ -58,25 +61,36 @@ def with_feedback(method: F) -> F:
         except Exception as error:
             _explain(error, text, more, [name for name in own if name in keywords])
             raise
-        if _OWN_LABEL not in text:
+        if not _has_own_label(text):
             result._report(text, sys._getframe().f_back)
         return result
 
     return cast(F, awaited if inspect.iscoroutinefunction(method) else blocking)
 
 
+def _has_own_label(text: str) -> bool:
+    return _OWN_LABEL in text and any(
+        before == ":" and name.startswith(_OWN_LABEL) for before, name in pairwise(_tokens(text))
+    )
+
+
+def _tokens(text: str) -> Iterator[str]:
+    return (written for _, written in placed_tokens(text))
+
+
 def _explain(error: Exception, text: str, more: tuple[Any, ...], options: list[str]) -> None:
     """Add handle-specific advice to an error, and drop the handle's frames from its traceback."""
     given = more[0] if more and isinstance(more[0], Mapping) else {}
     for name in options:
-        if name not in given and re.search(rf"\${name}\b", str(text)):
+        if name not in given and f"${name}" in _tokens(str(text)):
             _add(
                 error,
                 f"{name}= is an argument of the method itself, not a query parameter. Pass "
                 f"${name} in a dictionary: query(text, {{{name!r}: ...}}).",
             )
     if isinstance(error, QueryError | ParameterError):
-        if str(error).startswith("Several statements"):
+        is_syntax = getattr(error, "code", "") == CypherSyntaxError.code
+        if is_syntax and len(list(islice(split_script([text]), 2))) > 1:
             error.add_note("Database.run_script runs several statements.")
         error.__traceback__ = None
 

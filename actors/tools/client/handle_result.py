@@ -14,7 +14,6 @@ again.
 from __future__ import annotations
 
 import asyncio
-import re
 import warnings
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
@@ -38,6 +37,7 @@ from rayft.bolt.columns import decode_columns, row_count
 from rayft.bolt.hydration import graph_hook
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import StructureHook, unpack
+from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.feature_arrays import Array
 
@@ -57,8 +57,6 @@ FIRST_ROWS = 1_000
 BATCH_ROWS_MAX = 5_000
 # The most rows that are fetched to show a profile, which arrives only after the last row.
 PROFILED_ROWS_MAX = 100_000
-_BEFORE_MODE = r"\s|//.*\n|/\*(?:(?!\*/)[\s\S])*\*/|(?:CYPHER|\d+|\w+\s*=\s*\w+)\b"
-_PROFILE = re.compile(rf"(?:{_BEFORE_MODE})*PROFILE\b", re.IGNORECASE)
 
 T = TypeVar("T")
 
@@ -538,7 +536,7 @@ class Result:
         from rayft.actors.tools.client.display.results import Preview
 
         with self._lock:
-            is_profile = _PROFILE.match(self._statement) is not None
+            is_profile = opening(self._statement).profiled
             try:
                 if is_profile or waits:
                     self._fetch((PROFILED_ROWS_MAX if is_profile else FIRST_ROWS) + 1)

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
 from msgspec.structs import asdict
 
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
+from rayft.graph.cypher.parser.scripts import split_script
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import CypherError
@@ -120,23 +120,18 @@ for _prefix, _writes, _kind in (("apoc.", False, "reads"), ("apoc.do.", True, "m
     )(_choice(_writes))
 
 
-_ENDS = re.compile(r";\s*(?:\n|$)")
-
-
 @RUNNING.procedure(
     "apoc.cypher.runMany(cypher :: STRING, params :: MAP, config = {} :: MAP) :: "
     "(row :: INTEGER, result :: MAP)",
-    "Runs statements one after another, each ended by a semicolon and a new line.",
+    "Runs statements one after another, each ended by a semicolon.",
     writes=True,
     runs_statements=True,
 )
 def run_many(call: Call, text: str, given: Parameters, config: Any) -> Iterator[Any]:
     counters = call.execution.writer.counters
-    for statement in _ENDS.split(text):
-        if not statement.strip():
-            continue
+    for statement in split_script([text]):
         before, count = asdict(counters), 0
-        for count, (row,) in enumerate(_rows(call, statement, given, True), 1):
+        for count, (row,) in enumerate(_rows(call, statement.text, given, True), 1):
             yield count - 1, row
         if (config or {}).get("statistics", True):
             changed = {

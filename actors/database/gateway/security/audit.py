@@ -31,7 +31,7 @@ from rayft.actors.database.statements.classification import (
 from rayft.bolt import status as codes
 from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Route, Run
 from rayft.graph.cypher.parser.commands.grammar import opening
-from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.parser.lexer import tokenize, with_escapes_read
 from rayft.graph.cypher.parser.masking import masked_text
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.commands import (
@@ -253,6 +253,7 @@ def _command_event(command: Command) -> str:
 
 def _schema_event(text: str) -> str:
     """The name of a query's audit event if it changes the schema; otherwise empty."""
+    text = with_escapes_read(text)  # a letter may be written as \u0041
     lower = text.lower()
     if "index" in lower or "constraint" in lower or "alter" in lower:
         start = opening(text)

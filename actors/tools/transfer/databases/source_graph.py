@@ -29,7 +29,7 @@ from rayft.actors.tools.transfer.entities import NodeRow, Origin, RelationshipRo
 from rayft.actors.tools.transfer.entity_batches import Batch, batches_of
 from rayft.actors.tools.transfer.exporter import one_state
 from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import GraphError, NestedValueError
 from rayft.graph.storage.base.keys import NESTED_REMEDY, property_value
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 
@@ -193,7 +193,7 @@ class SourceGraph:
                 kept[name] = value if is_plain else _extension(value, self._nested)
             except GraphError as error:
                 reason = "a type that Rayft lacks, or a value beyond its limits"
-                if NESTED_REMEDY in error.message:
+                if isinstance(error, NestedValueError):
                     reason = f"a map, an enum, or a nested or mixed list (see {NESTED_REMEDY})"
                 self._leave_out(entity, key, names, name, reason)
         return kept

@@ -114,6 +114,7 @@ class Opening(NamedTuple):
     words: Keywords
     explained: bool
     version: str  # the Cypher version, if the text names one
+    profiled: bool
 
     @property
     def command(self) -> str:
@@ -149,11 +150,14 @@ def opening(text: str) -> Opening:
 def _opening(text: str) -> Opening:
     tokens = _tokens(text)
     words, explained, version = list(islice(tokens, 3)), False, ""
+    profiled = False
     while skipped := _prefix_length(words):
         explained = explained or words[0] == "EXPLAIN"
+        profiled = profiled or words[0] == "PROFILE"
         version = words[0] if words[0][0].isdigit() else version
         words = [*words[skipped:], *islice(tokens, skipped)]
-    return Opening((*words, *islice(tokens, _WORDS_MAX - len(words))), explained, version)
+    words += islice(tokens, _WORDS_MAX - len(words))
+    return Opening(tuple(words), explained, version, profiled)
 
 
 def _prefix_length(words: Sequence[str]) -> int:

@@ -210,7 +210,8 @@ class ExpressionParser(OperatorParser):
             value = unescape_string(raw)
         except ValueError as error:
             message, offset = error.args
-            unicode = raw[offset + 1 : offset + 2] in ("u", "U") or "surrogate" in message
+            # Only an unpaired surrogate is reported at the opening quote.
+            unicode = offset == 0 or raw[offset + 1 : offset + 2] in ("u", "U")
             detail = "InvalidUnicodeLiteral" if unicode else "UnexpectedSyntax"
             self.error_within(f"Invalid string literal: {message}", offset, detail)
         self.at += 1

@@ -101,3 +101,10 @@ def test_what_monitoring_tools_ask() -> None:
     assert refused == "! Neo.ClientError.Procedure.ProcedureCallFailed"
     assert graph.column("CALL dbms.upgradeStatus()") == ["CURRENT"]
     assert graph.run("CALL dbms.upgrade()") == [("CURRENT", "Success")]
+
+
+def test_run_many_ends_no_statement_inside_a_string_or_comment():
+    graph = Graph()
+    script = "CREATE ({code: 'a;\nb'}) /* one;\n */; // two\nCREATE ({code: 'c'});\n// the end"
+    graph.run("CALL apoc.cypher.runMany($script, {})", script=script)
+    assert graph.run("MATCH (n) RETURN n.code ORDER BY n.code") == [("a;\nb",), ("c",)]

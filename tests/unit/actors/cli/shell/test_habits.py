@@ -28,6 +28,7 @@ def session():
         ("help", [":schema"]),
         (":schema", ["Person", "KNOWS", "since", "UNIQUE"]),
         ("USE movies;", ["type :use movies"]),
+        ("USE /* for good */ my-movies;", ["type :use my-movies"]),
         ("MATCH (p:Persn)-[:knows]->() RETURN p.nme;", ["`Person`?", "`KNOWS`?", "`name`?"]),
         ("MATCH (p:Volcano) RETURN p;", ["misspelled?\n"]),
     ],

@@ -44,7 +44,12 @@ def test_who_did_what(monkeypatch: pytest.MonkeyPatch) -> None:
         run(cluster, ADMIN, "CREATE USER bob SET PASSWORD 'bobs-secret' CHANGE NOT REQUIRED")
         run(cluster, ADMIN, "/* hidden-secret */ GRANT ROLE $r TO bob", r="reader")
         run(cluster, ADMIN, "CREATE USER eve SET PASSWORD unquoted-secret")
-        run(cluster, ADMIN, "CREATE /**/ INDEX i FOR (n:L) ON (n.p)", "CREATE (:L {p: 'a-secret'})")
+        run(
+            cluster,
+            ADMIN,
+            r"CREATE /**/ IND\u0045X i FOR (n:L) ON (n.p)",
+            "CREATE (:L {p: 'a-secret'})",
+        )
         run(cluster, bob, "MATCH (n) RETURN n", "CREATE (:L {p: 'b-secret'})")
         run(cluster, bob, "SHOW USERS")
         run(cluster, bob, "DROP USER ada")
