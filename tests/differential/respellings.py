@@ -1,23 +1,31 @@
-"""Random changes to a syntax tree that keep its meaning, and plans without their names.
+"""Random changes to a text or a tree that keep its meaning, and plans without their names.
 
 Nothing here uses the binder, since that is what ``test_equal_plans.py`` checks.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import fields, is_dataclass, replace
 from functools import cache
+from itertools import pairwise
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.failures import predicate_can_fail
 from rayft.graph.cypher.algebra.types import pattern_types
+from rayft.graph.cypher.parser.lexer import placed_tokens
+from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax.trees import bound_variables
 from rayft.graph.cypher.syntax.variables import descendants, with_children
+from rayft.graph.errors import CypherError
 
 # Renamed variables begin with this, so that a plan's keys and labels can be told from them.
 _MARK = "§"
+_COMMENTS = ("/* all(i IN range(0, */", " /**/ ", "// RETURN type(r) = 'A'\n", f"/*{' ' * 300}*/")
+_KEYWORDS = ("all", "call", "count", "each", "in", "insert", "limit", "match", "range", "return")
+_KEYWORDS += ("set", "transactions", "type")
 _MIRRORED = {"=": "=", "<>": "<>", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 _DUAL = {"AND": "OR", "OR": "AND", "all": "any", "any": "all"}
 
@@ -57,6 +65,32 @@ def renamed(query, random):
     if not any(isinstance(n, s.Return) and n.projection.star for n in descendants(query)):
         random.shuffle(names)
     return _with_names(query, {name: f"{_MARK}{at:03}" for at, name in enumerate(names)})
+
+
+def commented(text, random):
+    """The text with comments between its tokens."""
+    starts = [start for start, _ in placed_tokens(text) if text[start - 1 : start] not in "sS$/"]
+    for start in reversed(starts):
+        if random.random() < 0.5:
+            text = f"{text[:start]}{random.choice(_COMMENTS)}{text[start:]}"
+    return text
+
+
+def with_keyword_names(text, random):
+    """The text in which variables are named like keywords, as far as they can be."""
+    tree = parse(text)
+    for old in sorted(_names(tree)):
+        new = random.choice(_KEYWORDS)
+        tokens = [*placed_tokens(text)]
+        changed = text
+        for (_, before), (start, written) in reversed([*pairwise(tokens)]):
+            if written == old and before not in (".", ":"):
+                changed = f"{changed[:start]}{new}{changed[start + len(old) :]}"
+        expected = _with_names(tree, {old: new})
+        with suppress(CypherError):
+            if new not in _names(tree) and parse(changed) == expected:
+                text, tree = changed, expected
+    return text
 
 
 def shadowed(query, random):

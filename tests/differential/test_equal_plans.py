@@ -1,4 +1,4 @@
-"""Names, the order of commutative operands and the place of NOT do not change a plan."""
+"""Names, comments, the order of commutative operands and the place of NOT do not change a plan."""
 
 from __future__ import annotations
 
@@ -12,15 +12,24 @@ import pytest
 
 from rayft.graph.cypher.analysis.analysis import analyse
 from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.context import IndexUse
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.syntax import Query
+from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 from tests.differential.pipelines import pipeline
-from tests.differential.respellings import renamed, respelled, shadowed, without_names
+from tests.differential.respellings import (
+    commented,
+    renamed,
+    respelled,
+    shadowed,
+    with_keyword_names,
+    without_names,
+)
 from tests.tck.__main__ import DEFAULT_FOLDER
 from tests.tck.features import read_feature
 
@@ -98,6 +107,60 @@ def test_statements_of_the_benchmarks(seed, monkeypatch):
 def test_generated_statements(seed):
     random = Random(seed)
     assert _compare([pipeline(random) for _ in range(100)], seed) > 50
+
+
+# Statements whose plans depend on the values of literals.
+_WITH_READ_LITERALS = [
+    "MATCH (a {id: 7})-[s:S*1..7]->(b) WHERE all(k IN range(0, size(s) - 2)"
+    " WHERE s[k].at < s[k + 1].at) RETURN DISTINCT b",
+    "MATCH (a {id: 7})-[s:S*5]->(b) WHERE all(k IN range(0, 3) WHERE s[k].at < s[k + 1].at)"
+    " RETURN DISTINCT b",
+    "MATCH p = (a {id: 7})-[*]->(b) WHERE all(n IN nodes(p)[1..-1] WHERE n.open) RETURN DISTINCT b",
+    "MATCH (a)-[r]->(b) WHERE type(r) = 'S' AND 'A' IN labels(a) RETURN b",
+    "MATCH (a)-[r]->(b) WHERE type(r) IN ['S', 'T'] RETURN b",
+    "MATCH (a:A) WHERE COUNT { (a)-->()-->() } > 0 RETURN a",
+    "MATCH (a:A) WHERE 1 > size([(a)-->()-->(b) | b]) RETURN a",
+    "MATCH (a {id: 7})-[*]->(b:B) RETURN b LIMIT 1",
+]
+
+
+def _steps(query):
+    """The operators of a plan, with the conditions that its searches test at each step."""
+    plan, columns, _ = plan_query(query, _STATISTICS, {})
+    return [
+        (type(step), getattr(step, "types", ()), bool(getattr(step, "pair_test", None)))
+        for step in walk(rewrite_plan(plan, columns, _STATISTICS))
+    ]
+
+
+@pytest.mark.parametrize("text", _WITH_READ_LITERALS)
+def test_comments_and_keywords_hide_no_literal_from_the_planner(text):
+    engine, random, expected = Engine(), Random(text), _steps(parse(text))
+    for _ in range(5):
+        other = commented(with_keyword_names(text, random), random)
+        assert _steps(engine.prepare(other).shape.statement) == expected, other
+
+
+@pytest.mark.parametrize("seed", _SEEDS)
+def test_generated_statements_with_comments_and_keywords(seed):
+    engine, random = Engine(), Random(seed)
+    for _ in range(50):
+        text = with_keyword_names(pipeline(random), random)
+        plain, other = engine.prepare(text), engine.prepare(commented(text, random))
+        assert other.literals == plain.literals, text
+        assert _steps(other.shape.statement) == _steps(plain.shape.statement), text
+
+
+def test_statements_share_a_plan_unless_they_differ_in_a_value_that_is_read():
+    engine = Engine()
+
+    def shape(kind, least, key):
+        test = f"type(r) = '{kind}' AND COUNT {{ (b)-->() }} > {least} AND b.id = {key}"
+        return engine.prepare(f"MATCH ()-[r]->(b) WHERE {test} RETURN b").shape
+
+    assert shape("S", 0, 0) is shape("S", 0, 1)
+    assert shape("S", 5, 0) is shape("S", 6, 0)
+    assert len({shape("S", 0, 0), shape("S", 1, 0), shape("S", 5, 0), shape("T", 0, 0)}) == 4
 
 
 def test_different_questions_have_different_plans():

@@ -3,7 +3,6 @@
 ``parser/normalise.py`` replaces literals with parameters, so that similar statements share a plan.
 A few values decide the plan, however:
 
-* the 1 of LIMIT 1, which makes duplicate rows irrelevant;
 * 0 and 1 in a comparison with a count of matches or elements, which tests for existence;
 * small positions in a list, and the bounds of a ``range`` that an iteration runs over. They show
   that a condition is about the ends or the consecutive steps of a path;
@@ -30,15 +29,12 @@ _Tree = TypeVar("_Tree")
 LiteralReads = tuple[tuple[str, range | None], ...]
 _Read = tuple[s.Expression | None, range | None]
 
-_ONE = range(1, 2)
 _NONE_OR_ONE = range(2)
 _POSITIONS = range(3)  # the offsets of consecutive steps, and the first and last elements
 _LENGTHS = range(10)  # the last position in a path of a fixed length
 _COMPARISONS = frozenset({"=", "<>", "<", "<=", ">", ">="})
 _BUILT_LISTS = (s.CollectSubquery, s.ListComprehension, s.PatternComprehension)
-_READERS = frozenset(
-    {s.Binary, s.Index, s.ListComprehension, s.Projection, s.Quantifier, s.Reduce, s.Slice}
-)
+_READERS = frozenset({s.Binary, s.Index, s.ListComprehension, s.Quantifier, s.Reduce, s.Slice})
 
 
 def literal_reads(statement: object, literals: Mapping[str, Any]) -> LiteralReads:
@@ -88,8 +84,6 @@ def _reads(node: object) -> Iterator[_Read]:
                     yield value, _NONE_OR_ONE
                 elif operator == "=" and _calls(subject, "type"):
                     yield value, None
-        case s.Projection():
-            yield node.limit, _ONE
         # Neither a parameter nor a property holds a path.
         case s.Index(subject, index) if not isinstance(subject, (s.Parameter, s.Property)):
             yield from _offsets(index)

@@ -18,6 +18,7 @@ cache key also have the same analysis. What is not lifted, and why:
   numbers there, or the plan depends on them.
 * Literals in DELETE, REMOVE and CALL, and those in SKIP and LIMIT other than a plain integer. The
   analysis refuses some literals there before the query runs.
+* The 1 of LIMIT 1, which makes duplicate rows irrelevant.
 * true, false and null. There are only three of them, and the plan depends on them.
 
 The planner reads some of the lifted values. ``binder/literals.py`` finds those in the syntax tree.
@@ -149,7 +150,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             if lifts:
                 value = _string(written) if group == "string" else _number(written, before)
             else:
-                value = _integer(written) if depth == floor and before in _COUNTS else None
+                value = _row_count(written, before) if depth == floor else None
             if value is None:
                 before = "bound" if before == "{" else group
                 continue
@@ -171,6 +172,11 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
         return text, literals
     pieces += (text[copied:], "\n//", *[_TYPES[type(value)] for value in literals.values()])
     return "".join(pieces), literals
+
+
+def _row_count(written: str, before: str) -> int | None:
+    """Return a SKIP or LIMIT count that should become a parameter; else None."""
+    return _integer(written) if before in _COUNTS and (before, written) != ("LIMIT", "1") else None
 
 
 def _word(word: str, before: str) -> str:
