@@ -39,6 +39,7 @@ from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
+from rayft.actors.raft.round_trip import QuorumRoundTrip
 from rayft.bolt.packer import Packer
 
 QUERY = "CREATE (n:User {id: $id, name: $name})"
@@ -81,6 +82,9 @@ class _Machine:
 
     def leased_index(self) -> int:
         return self.machine.replica.applied_index
+
+    def round_trip(self) -> QuorumRoundTrip:
+        return QuorumRoundTrip()
 
     def new_id(self) -> str:
         return "0" * 32

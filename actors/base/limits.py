@@ -81,13 +81,14 @@ REPLY_BYTES_MAX = 256 * 1024
 # The first reply of a read is small, so that the client gets its first rows while the rest is being
 # computed.
 FIRST_REPLY_BYTES_MAX = 16 * 1024
-# The limit on write batches that are executed speculatively, before they are replicated. It is high
-# enough to fill the pipeline (execute, sync, send, apply), and low enough that waiting writes
-# gather into large batches.
-SPECULATIONS_MAX = 4
-# While a batch is being replicated, the next one starts only if at least this many requests are
-# waiting.
+# The limit on log entries that are executed speculatively, before they are replicated. Each keeps a
+# version of the graph.
+SPECULATIONS_MAX = 64
+# While a batch is being replicated, the next one starts at once if at least this many requests are
+# waiting, and fewer than LARGE_BATCHES_MAX are uncommitted. That is enough to fill the pipeline
+# (execute, sync, send, apply). Distant servers get further batches (``raft/window.py``).
 OVERLAPPING_BATCH_MIN = 128
+LARGE_BATCHES_MAX = 4
 # Group commit, as with PostgreSQL's commit_delay and commit_siblings. While at least SIBLINGS_MIN
 # other transactions younger than SIBLING_AGE_SECONDS_MAX are open, a write waits up to SECONDS_MAX
 # for its batch to reach WRITES writes.
@@ -139,12 +140,15 @@ LONG_WRITES_MAX = 16
 # exceed this size, the finished long write is instead applied to the newest state, while other
 # writes wait.
 MISSED_BYTES_MAX = 64 * 2**20
-# The size of one part of a staged write set. While other clients are writing, a long write of more
-# than two parts goes into the log part by part (``commit/staging.py``).
+# The size of one part of a staged write set (``commit/staging.py``), and the limit on the
+# uncommitted parts. A long write of more than two parts can be staged.
 STAGED_PART_BYTES = 2**20
+STAGED_PARTS_MAX = 16
+# A short write whose write set is larger than this becomes a long write, if it would be staged.
+LONG_WRITE_BYTES_MIN = 2 * STAGED_PART_BYTES
 # Other clients count as writing for this time after their last write.
 OTHER_WRITES_SECONDS = 2.0
-# The limit on small Append messages in flight to one follower. Later entries are sent as a batch.
+# The limit on small Append messages in flight to a near follower. Later entries are batched.
 APPENDS_IN_FLIGHT_MAX = 4
 # The size limit of the uncommitted entries in the leader's log.
 UNCOMMITTED_BYTES_MAX = 256 * 2**20

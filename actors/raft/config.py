@@ -46,11 +46,13 @@ class CoreConfig:
     # alone.
     append_bytes_max: int = 256 * _KIB
     append_entries_max: int = 1024
-    # The limits on unanswered Appends to one peer, in messages and in bytes.
-    inflight_messages_max: int = 16
-    inflight_bytes_max: int = 4 * _MIB
-    # With this many Appends in flight, new entries are batched, unless the last Append was half
-    # full. 0 disables the batching.
+    # The limits on unanswered Appends or snapshot chunks to one peer, in messages and in bytes.
+    inflight_messages_max: int = 64
+    inflight_bytes_max: int = 16 * _MIB
+    # The bytes that Appends may have in flight even if they are answered late (``window.py``).
+    append_window_bytes_min: int = 4 * _MIB
+    # With this many Appends in flight to a near peer, new entries are batched, unless the last
+    # Append was half full. A distant peer gets more Appends. 0 disables the batching.
     inflight_messages_gathering: int = 0
     # The size limit of a leader's uncommitted entries. Proposals beyond it are refused.
     uncommitted_bytes_max: int = 64 * _MIB
@@ -69,15 +71,12 @@ class CoreConfig:
     # The limit on concurrent heartbeat rounds that confirm reads. Later reads wait for the next
     # round.
     read_rounds_max: int = 2
-    # A learner that lacks no more entries than this (nor more than inflight_bytes_max bytes) has
-    # caught up and may vote.
+    # A learner that lacks no more entries than this (nor more bytes than the smallest window of
+    # Appends) has caught up and may vote.
     caught_up_entries_max: int = 64
-    # The data bytes in one SnapshotChunk, and the timeout after which an unanswered one is resent.
+    # The data bytes in the smallest SnapshotChunk, and the shortest timeout for resending one.
     snapshot_chunk_bytes: int = 256 * _KIB
     snapshot_retry_ms: int = 1000
-    # The chunk size doubles, up to three times, whenever this many bytes were acknowledged
-    # promptly.
-    snapshot_doubling_bytes: int = 8 * _MIB
     # Ask whether an election could be won before raising the term (dissertation, 9.6).
     pre_vote: bool = True
     # After a start, request pre-votes early and often, since the whole cluster may have been down.
@@ -146,6 +145,7 @@ _POSITIVE_LIMITS = (
     "append_entries_max",
     "inflight_messages_max",
     "inflight_bytes_max",
+    "append_window_bytes_min",
     "uncommitted_bytes_max",
     "committed_bytes_max",
     "unapplied_bytes_max",
@@ -153,6 +153,5 @@ _POSITIVE_LIMITS = (
     "read_rounds_max",
     "caught_up_entries_max",
     "snapshot_chunk_bytes",
-    "snapshot_doubling_bytes",
     "snapshot_retry_ms",
 )

@@ -68,6 +68,7 @@ from rayft.actors.raft.messages import (
     VoteRequest,
 )
 from rayft.actors.raft.ready import RaftStatus, Ready, Restored, Role, SnapshotMark
+from rayft.actors.raft.round_trip import QuorumRoundTrip
 from rayft.actors.raft.state import State
 from rayft.actors.raft.validation import is_possible
 
@@ -252,6 +253,12 @@ class RaftCore:
         if leadership is None or state.log.commit_index < leadership.lease_start:
             return 0
         return inf if lease.is_endless(state) else leadership.lease_until_ms
+
+    @property
+    def quorum_round_trip(self) -> QuorumRoundTrip:
+        """This leader's round trip to the nearest majority; zeros on others. Thread-safe."""
+        leadership = self._state.leadership
+        return QuorumRoundTrip() if leadership is None else leadership.quorum_round_trip
 
     @property
     def applied_index(self) -> int:

@@ -120,6 +120,6 @@ def _check_progress(progress: Progress, state: State) -> None:
     assert progress.inflight_messages <= config.inflight_messages_max, progress.status()
     assert (progress.transfer is not None) == (progress.state is ProgressState.SNAPSHOT)
     if progress.state is not ProgressState.REPLICATE:
-        assert progress.inflight_messages == 0 == progress.inflight_bytes
+        assert progress.inflight_messages == 0 == progress.window.inflight_bytes
     if progress.commit_sent:
         assert progress.commit_sent <= log.commit_index

@@ -32,6 +32,7 @@ from rayft.actors.raft.ready import (
     RefusalReason,
     Role,
 )
+from rayft.actors.raft.round_trip import QuorumRoundTrip
 from rayft.actors.raft.state import Leadership, State
 
 __all__ = [
@@ -117,7 +118,8 @@ def tick(state: State, leadership: Leadership) -> None:
     handover.relinquish(state, leadership)
     membership_changes.forget_removed(state, leadership)
     for progress in leadership.progress.values():
-        transfers.expire(progress, now_ms)
+        transfers.expire(state, progress)
+    _note_round_trips(state, leadership)
     # Allow one more read round, because the rounds in flight may have been lost.
     _start_round(state, leadership, read_rounds_max=leadership.reads.rounds + 1)
 
@@ -134,6 +136,13 @@ def _start_round(state: State, leadership: Leadership, read_rounds_max: int) -> 
     for progress in leadership.progress.values():
         progress.round_trip.sent(leadership.context, state.now_ms)
         _send_heartbeat(state, progress, leadership.context, answer=True, lease_ms=lease_ms)
+
+
+def _note_round_trips(state: State, leadership: Leadership) -> None:
+    """Compute the round trip within which a majority answers. Negation puts the nearest first."""
+    smoothed_ms = _reached(state, leadership, 0, lambda one: -int(one.round_trip.smoothed_ms))
+    min_ms = _reached(state, leadership, 0, lambda one: -one.round_trip.min_ms)
+    leadership.quorum_round_trip = QuorumRoundTrip(-smoothed_ms, -min_ms)
 
 
 def _send_heartbeat(
@@ -221,7 +230,7 @@ def handle_append_reply(state: State, message: AppendReply) -> None:
         place = log.find_conflict_by_term(message.hint_index, message.hint_term)
         progress.refuse(message.index, place.index)
         return
-    news = progress.acknowledge(message.index)
+    news = progress.acknowledge(message.index, state.now_ms)
     if progress.state is ProgressState.PROBE:
         progress.become_replicate()
     elif progress.transfer is not None:
@@ -389,7 +398,7 @@ def _send_commit(state: State, leadership: Leadership, lacking: list[Progress]) 
 def _send_entries(state: State, progress: Progress, slices: dict[int, tuple[Entry, ...]]) -> None:
     log, config = state.log, state.config
     sent = False
-    while progress.next_index <= log.last_index and not progress.window_full(config):
+    while progress.next_index <= log.last_index and not progress.window_full():
         first = progress.next_index
         if first <= log.base_index:
             progress.become_snapshot(log.snapshot)
@@ -401,7 +410,7 @@ def _send_entries(state: State, progress: Progress, slices: dict[int, tuple[Entr
             )
         _send_append(state, progress, entries)
         last = entries[-1].index
-        progress.sent_entries(last, log.bytes_between(first - 1, last))
+        progress.sent_entries(last, log.bytes_between(first - 1, last), state.now_ms)
         progress.commit_sent = max(progress.commit_sent, min(log.commit_index, last))
         sent = True
     if sent:

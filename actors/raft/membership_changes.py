@@ -221,11 +221,12 @@ def _has_caught_up(state: State, progress: Progress) -> bool:
     Entries in flight count as missing, but a healthy follower has few of them.
     """
     log, config, match = state.log, state.config, progress.match_index
+    bytes_max = min(config.append_window_bytes_min, config.inflight_bytes_max)
     return (
         progress.state is ProgressState.REPLICATE
         and not _is_lost(state, progress)
         and log.last_index - match <= config.caught_up_entries_max
-        and log.bytes_between(match, log.last_index) <= config.inflight_bytes_max
+        and log.bytes_between(match, log.last_index) <= bytes_max
     )
 
 
@@ -239,7 +240,7 @@ def sync_members(state: State, leadership: Leadership) -> None:
     # A new leader may have inherited a removal that is not committed yet.
     before = log.configuration_at(log.commit_index).membership
     for peer in sorted({*members, *before.ids} - {state.id, *progress}):
-        progress[peer] = Progress(peer, log.last_index + 1, state.now_ms)
+        progress[peer] = Progress(peer, log.last_index + 1, state.now_ms, state.config)
     for peer in progress:
         if peer not in members:
             leadership.removed.setdefault(peer, 0)

@@ -10,32 +10,47 @@
 
 from __future__ import annotations
 
-from collections import deque
-
 from rayft.actors.raft.config import CoreConfig
 from rayft.actors.raft.ready import ProgressState, ProgressStatus, SnapshotMark
 from rayft.actors.raft.round_trip import RoundTrip
+from rayft.actors.raft.window import Window, overlapping_batches
 
 __all__ = ["Progress", "Transfer"]
 
 
 class Transfer:
-    """A snapshot on its way to one follower, one chunk at a time."""
+    """A snapshot on its way to one follower (``transfers.py``)."""
 
-    __slots__ = ("busy", "deadline_ms", "mark", "offset", "prompt_bytes", "total")
+    __slots__ = (
+        "advanced_ms",
+        "deadline_ms",
+        "is_reading",
+        "mark",
+        "next_offset",
+        "offset",
+        "patience_ms",
+        "recovery_offset",
+        "total",
+        "window",
+    )
 
-    def __init__(self, mark: SnapshotMark) -> None:
+    def __init__(self, mark: SnapshotMark, config: CoreConfig) -> None:
         self.mark = mark
-        # The number of bytes that the follower is known to have. The next chunk begins there.
-        self.offset = 0
+        # The number of bytes that the follower is known to have. The chunks in flight cover the
+        # bytes from there to ``next_offset``.
+        self.offset = self.next_offset = 0
+        self.window = Window(config.snapshot_chunk_bytes, config.inflight_bytes_max)
         # Length of the snapshot; -1 until the first chunk was read.
         self.total = -1
-        # A chunk is being read or is in flight, until the deadline.
-        self.busy = False
+        # Whether the server is reading the chunk at ``next_offset``.
+        self.is_reading = False
+        # When to give up waiting for the follower or the disk; 0 if nothing is awaited.
         self.deadline_ms = 0
-        # Determines the chunk size. It grows by the bytes that are acknowledged promptly, and
-        # shrinks after any other answer.
-        self.prompt_bytes = 0
+        self.patience_ms = config.snapshot_retry_ms
+        # When the follower last reported a new offset; 0 before that.
+        self.advanced_ms = 0
+        # Replies up to this offset may answer chunks that were given up, and so indicate no loss.
+        self.recovery_offset = -1
 
     @property
     def complete(self) -> bool:
@@ -47,13 +62,12 @@ class Progress:
     """State of replication to one follower."""
 
     __slots__ = (
-        "_inflight",
+        "_config",
         "appended_ms",
         "commit_sent",
         "commit_wanted",
         "context_acked",
         "heard_ms",
-        "inflight_bytes",
         "lease_until_ms",
         "match_index",
         "next_index",
@@ -64,9 +78,11 @@ class Progress:
         "state",
         "transfer",
         "vouched_ms",
+        "window",
     )
 
-    def __init__(self, peer: int, next_index: int, now_ms: int) -> None:
+    def __init__(self, peer: int, next_index: int, now_ms: int, config: CoreConfig) -> None:
+        self._config = config
         self.peer = peer
         self.match_index = 0
         self.next_index = next_index
@@ -75,9 +91,8 @@ class Progress:
         self.probe_sent = False
         # In REPLICATE: whether to send an empty Append, to learn if entries in flight were lost.
         self.nudge = False
-        # Last index and bytes of each unanswered Append, oldest first.
-        self._inflight: deque[tuple[int, int]] = deque()
-        self.inflight_bytes = 0
+        # The unanswered Appends, by their last indexes.
+        self.window = Window(config.append_window_bytes_min, config.inflight_bytes_max)
         # The commit index that the follower will know once all sent messages have arrived.
         self.commit_sent = 0
         # The index that pending reads on this follower wait for. Commits up to it are announced to
@@ -98,20 +113,31 @@ class Progress:
     @property
     def inflight_messages(self) -> int:
         """The number of unacknowledged Appends that carry entries."""
-        return len(self._inflight)
+        return len(self.window.inflight)
+
+    @property
+    def prompt_ms(self) -> int:
+        """The time within which bulk data is acknowledged if it does not pile up on its way.
+
+        Besides the distance, it allows for the follower's disk and other work.
+        """
+        return 2 * self.round_trip.min_ms + self._config.election_timeout_min_ms // 4
 
     def is_silent(self, now_ms: int, config: CoreConfig) -> bool:
         """Whether the follower has not answered for longer than the maximum election timeout."""
         return now_ms - self.heard_ms > config.election_timeout_max_ms
 
-    def window_full(self, config: CoreConfig) -> bool:
+    def window_full(self) -> bool:
         """Whether no further Append with entries may be sent now."""
-        count = len(self._inflight)
-        gathers = 0 < config.inflight_messages_gathering <= count
+        config, inflight = self._config, self.window.inflight
+        count = len(inflight)
+        if count >= config.inflight_messages_max or self.window.is_full:
+            return True
+        gathering = config.inflight_messages_gathering
         return (
-            count >= config.inflight_messages_max
-            or (gathers and 2 * self._inflight[-1][1] < config.append_bytes_max)
-            or self.inflight_bytes >= config.inflight_bytes_max
+            0 < gathering <= count
+            and count >= gathering + overlapping_batches(self.round_trip.smoothed_ms)
+            and 2 * inflight[-1][1] < config.append_bytes_max
         )
 
     def become_probe(self) -> None:
@@ -130,27 +156,24 @@ class Progress:
         """Start sending a snapshot. No entries are sent until it is installed."""
         self.state = ProgressState.SNAPSHOT
         self._forget_flight()
-        self.transfer = Transfer(mark)
+        self.transfer = Transfer(mark, self._config)
 
     def _forget_flight(self) -> None:
         self.probe_sent = False
         self.nudge = False
-        self._inflight.clear()
-        self.inflight_bytes = 0
+        self.window.reset()
         self.commit_sent = 0
         self.transfer = None
 
-    def sent_entries(self, last_index: int, size_bytes: int) -> None:
+    def sent_entries(self, last_index: int, size_bytes: int, now_ms: int) -> None:
         """Record a sent Append as in flight, and optimistically advance ``next_index``."""
         assert self.state is ProgressState.REPLICATE
-        self._inflight.append((last_index, size_bytes))
-        self.inflight_bytes += size_bytes
+        self.window.sent(last_index, size_bytes, now_ms)
         self.next_index = last_index + 1
 
-    def acknowledge(self, index: int) -> bool:
+    def acknowledge(self, index: int, now_ms: int) -> bool:
         """Record that the follower matches up to ``index``, and return whether that is new."""
-        while self._inflight and self._inflight[0][0] <= index:
-            self.inflight_bytes -= self._inflight.popleft()[1]
+        self.window.acknowledge(index, now_ms, self.prompt_ms)
         if index <= self.match_index:
             return False
         self.match_index = index
@@ -181,8 +204,8 @@ class Progress:
             state=self.state,
             match_index=self.match_index,
             next_index=self.next_index,
-            inflight_messages=len(self._inflight),
-            inflight_bytes=self.inflight_bytes,
+            inflight_messages=self.inflight_messages,
+            inflight_bytes=self.window.inflight_bytes,
             heard_ms=self.heard_ms,
             snapshot_offset=self.transfer.offset if self.transfer else 0,
             round_trip_ms=self.round_trip.smoothed_ms,

@@ -11,8 +11,9 @@ busy processes. The recent minimum leaves most of that out, and so stands for th
 from __future__ import annotations
 
 from collections import deque
+from typing import NamedTuple
 
-__all__ = ["RoundTrip"]
+__all__ = ["QuorumRoundTrip", "RoundTrip"]
 
 # The weight of a new sample in the smoothed estimate.
 _GAIN = 1 / 8
@@ -20,6 +21,13 @@ _GAIN = 1 / 8
 _PERIOD_MS = 5000
 # The limit on unanswered heartbeats whose departure is remembered. Later ones are not measured.
 _UNANSWERED_MAX = 64
+
+
+class QuorumRoundTrip(NamedTuple):
+    """Both estimates for the nearest majority, which decides how long a commit takes."""
+
+    smoothed_ms: int = 0
+    min_ms: int = 0
 
 
 class RoundTrip:

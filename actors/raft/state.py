@@ -26,6 +26,7 @@ from rayft.actors.raft.ready import (
     SnapshotWanted,
     SoftState,
 )
+from rayft.actors.raft.round_trip import QuorumRoundTrip
 
 __all__ = ["Handover", "Leadership", "Receiving", "State"]
 
@@ -58,6 +59,7 @@ class Leadership:
         "lease_start",
         "lease_until_ms",
         "progress",
+        "quorum_round_trip",
         "reads",
         "recount",
         "removed",
@@ -87,6 +89,7 @@ class Leadership:
         # The deadline for sending the commit index in a heartbeat, unless an Append carries it
         # first. It is 0 if no follower is waiting for it.
         self.commit_deadline_ms = 0
+        self.quorum_round_trip = QuorumRoundTrip()  # as of the last heartbeat interval
         self.reads = ReadQueue()
         # The number of this term's newest heartbeat round (``reads.py``); 0 before the first.
         self.context = 0

@@ -1,14 +1,14 @@
-"""Sending snapshots: a chunk at a time, at the follower's pace (paper, 7).
+"""Sending snapshots, with a window of chunks in flight (paper, 7).
 
-    wanted -> (server reads) -> chunk in flight -> reply -> wanted ... -> complete -> AppendReply
+    wanted -> (server reads) -> chunk in flight -> wanted ... -> replies -> complete -> AppendReply
 
-A chunk that is lost, or whose read from disk is not answered, is requested again when its deadline
-has passed. The follower's reply says where to go on, so a transfer resumes where it was, and begins
-anew where the follower lost it. A snapshot superseded during the transfer is finished if the server
-still has it, and the follower need not begin anew; else the newest one begins at offset 0.
+The window begins with one chunk, and follows the delay of the replies (``window.py``). Chunks grow
+with it. The follower takes chunks only in order, and each of its replies says where to go on. So a
+transfer resumes where it was, skips what the follower has, and begins anew where the follower lost
+it. The chunks in flight are given up, and read again, if a reply shows a gap or none comes in time.
 
-Each chunk costs a round trip, so chunks grow during a long transfer. Heartbeats wait behind them,
-so they shrink again when an answer takes a quarter of the election time-out.
+A snapshot superseded during the transfer is finished if the server still has it, and the follower
+need not begin anew; else the newest one begins at offset 0.
 """
 
 from __future__ import annotations
@@ -17,61 +17,69 @@ from rayft.actors.raft.messages import SnapshotChunk, SnapshotChunkRead, Snapsho
 from rayft.actors.raft.progress import Progress, Transfer
 from rayft.actors.raft.ready import ProgressState, SnapshotMark, SnapshotWanted
 from rayft.actors.raft.state import State
+from rayft.actors.raft.window import Window
 
 __all__ = ["expire", "handle_chunk_read", "handle_snapshot_reply", "proceed"]
 
-_DOUBLINGS_MAX = 3
+# The largest chunk, as a multiple of ``snapshot_chunk_bytes``.
+_CHUNK_SCALE_MAX = 8
+# The longest wait for a reply, as a multiple of ``snapshot_retry_ms``.
+_PATIENCE_MAX = 16
 
 
 def proceed(state: State, progress: Progress) -> None:
-    """Ask for the next chunk, unless one is under way or the follower is silent.
+    """Ask for the next chunk, unless the window is full or the follower is silent.
 
     Requesting chunks makes the server retain the snapshot and the log after it, which it should not
     do for a follower that is down.
     """
-    transfer = progress.transfer
+    transfer, config = progress.transfer, state.config
     assert transfer is not None
-    if transfer.busy or progress.is_silent(state.now_ms, state.config):
+    if transfer.is_reading or progress.is_silent(state.now_ms, config):
         return
-    transfer.busy = True
-    transfer.deadline_ms = state.now_ms + state.config.snapshot_retry_ms
-    mark = transfer.mark
     if transfer.complete:
-        _send_chunk(state, progress, transfer, b"", last=True)
+        if not transfer.deadline_ms:
+            transfer.deadline_ms = state.now_ms + config.snapshot_retry_ms
+            _send_chunk(state, progress, transfer, b"", last=True)
         return
+    if transfer.window.is_full or transfer.next_offset == transfer.total:
+        return
+    transfer.is_reading = True
+    transfer.deadline_ms = transfer.deadline_ms or state.now_ms + transfer.patience_ms
+    size = _chunk_bytes(transfer.window, config.snapshot_chunk_bytes)
     state.snapshot_requests.append(
-        SnapshotWanted(
-            progress.peer,
-            mark.index,
-            mark.term,
-            transfer.offset,
-            _chunk_bytes(state, transfer),
-        )
+        SnapshotWanted(progress.peer, *transfer.mark, transfer.next_offset, size)
     )
 
 
-def _chunk_bytes(state: State, transfer: Transfer) -> int:
-    config = state.config
-    return config.snapshot_chunk_bytes << transfer.prompt_bytes // config.snapshot_doubling_bytes
+def _chunk_bytes(window: Window, bytes_min: int) -> int:
+    """Chunks are read one at a time, so they are larger if the reads lag behind the window."""
+    room = min(window.size_bytes - window.inflight_bytes, window.size_bytes // 2)
+    return min(max(room, bytes_min), _CHUNK_SCALE_MAX * bytes_min)
 
 
-def _note_pace(state: State, transfer: Transfer, advance: int) -> None:
-    """Adapt the chunk size to an answer that has advanced the offset by ``advance`` bytes.
-
-    Chunks shrink if the answer was slow, or if the follower skips bytes.
-    """
-    config, step = state.config, state.config.snapshot_doubling_bytes
-    waited_ms = state.now_ms - (transfer.deadline_ms - config.snapshot_retry_ms)
-    is_prompt = 4 * waited_ms < config.election_timeout_min_ms
-    change = advance if is_prompt and advance == _chunk_bytes(state, transfer) else -step
-    transfer.prompt_bytes = min(max(transfer.prompt_bytes + change, 0), _DOUBLINGS_MAX * step)
-
-
-def expire(progress: Progress, now_ms: int) -> None:
-    """Give a chunk up for lost when its deadline has passed."""
+def expire(state: State, progress: Progress) -> None:
+    """Give up the chunks in flight, and a read from the disk, when the deadline has passed."""
     transfer = progress.transfer
-    if transfer is not None and transfer.busy and now_ms >= transfer.deadline_ms:
-        transfer.busy, transfer.prompt_bytes = False, 0
+    if transfer is None or not 0 < transfer.deadline_ms <= state.now_ms:
+        return
+    if transfer.window.inflight:
+        # The link may only be thin, and copies of the chunks would then slow it down further.
+        _set_patience(state, transfer, 2 * transfer.patience_ms)
+    _go_back(transfer)
+
+
+def _set_patience(state: State, transfer: Transfer, wanted_ms: int) -> None:
+    retry_ms = state.config.snapshot_retry_ms
+    transfer.patience_ms = min(max(wanted_ms, retry_ms), _PATIENCE_MAX * retry_ms)
+
+
+def _go_back(transfer: Transfer) -> None:
+    """Give up the chunks in flight, and go on at the follower's offset."""
+    if transfer.window.inflight:
+        transfer.recovery_offset = max(transfer.recovery_offset, transfer.next_offset)
+    transfer.window.reset()
+    transfer.next_offset, transfer.is_reading, transfer.deadline_ms = transfer.offset, False, 0
 
 
 def _transfer(state: State, peer: int) -> tuple[Progress, Transfer] | None:
@@ -95,7 +103,7 @@ def _send_chunk(
             progress.peer,
             mark.index,
             mark.term,
-            transfer.offset,
+            transfer.next_offset,
             data,
             last,
             transfer.total,
@@ -113,17 +121,18 @@ def handle_chunk_read(state: State, message: SnapshotChunkRead) -> None:
     if mark != transfer.mark:
         if mark < transfer.mark:
             return
-        transfer = progress.transfer = Transfer(mark)
-    if message.offset != transfer.offset:
-        transfer.busy = False
-        return
+        transfer = progress.transfer = Transfer(mark, state.config)
+    if message.offset != transfer.next_offset:
+        return  # the read was given up
     end = message.offset + len(message.data)
     assert message.last == (end == message.total), f"chunk read ends at {end}: {message.total}"
     assert message.data or message.last, "an empty chunk was read before the snapshot's end"
     transfer.total = message.total
-    transfer.busy = True
-    transfer.deadline_ms = state.now_ms + state.config.snapshot_retry_ms
     _send_chunk(state, progress, transfer, message.data, last=message.last)
+    if not transfer.window.inflight:
+        transfer.deadline_ms = state.now_ms + transfer.patience_ms
+    transfer.window.sent(end, len(message.data), state.now_ms)
+    transfer.next_offset, transfer.is_reading = end, False
 
 
 def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
@@ -140,14 +149,29 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
         state.drop()
         return
     if message.offset == transfer.offset:
-        # No progress: the reply is an old one, or the follower is not ready.
+        # The reply is an old one, or the follower is not ready, or a chunk has arrived before its
+        # predecessor. Only the last is a reason to send again (RFC 6582).
+        if len(transfer.window.inflight) > 1 and message.offset > transfer.recovery_offset:
+            _go_back(transfer)
         return
     if message.offset == 0 and transfer.mark < state.log.snapshot:
         # Restart with the newer snapshot, since the follower may have rejected the old one.
         progress.become_snapshot(state.log.snapshot)
         return
-    _note_pace(state, transfer, message.offset - transfer.offset)
-    transfer.offset = message.offset
-    transfer.busy = transfer.complete
+    _advance(state, progress, transfer, message.offset)
+
+
+def _advance(state: State, progress: Progress, transfer: Transfer, offset: int) -> None:
+    """Take note of a follower's new offset, which is lower than the last if it has lost bytes."""
+    now_ms, window = state.now_ms, transfer.window
+    if transfer.advanced_ms:
+        _set_patience(state, transfer, 3 * (now_ms - transfer.advanced_ms))
+    transfer.offset, transfer.advanced_ms = offset, now_ms
+    if any(end == offset for end, _, _ in window.inflight):
+        window.acknowledge(offset, now_ms, progress.prompt_ms)
+        is_waiting = window.inflight or transfer.is_reading
+        transfer.deadline_ms = now_ms + transfer.patience_ms if is_waiting else 0
+    else:  # no chunk in flight begins there, so the follower will refuse them all
+        _go_back(transfer)
     if transfer.complete:
-        transfer.deadline_ms = state.now_ms + state.config.snapshot_retry_ms
+        transfer.deadline_ms = now_ms + state.config.snapshot_retry_ms

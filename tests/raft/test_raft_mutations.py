@@ -182,7 +182,7 @@ def lost_appends_never_sent_again(patch: Patch) -> None:
 
 
 def lost_chunks_never_sent_again(patch: Patch) -> None:
-    patch.setattr(transfers, "expire", lambda progress, now_ms: None)
+    patch.setattr(transfers, "expire", lambda state, progress: None)
 
 
 def forget_vote(patch: Patch) -> None:

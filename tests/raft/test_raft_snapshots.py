@@ -130,39 +130,91 @@ def wanting() -> RaftCore:
     return core
 
 
-def test_a_snapshot_is_sent_a_chunk_at_a_time() -> None:
+def test_a_snapshot_is_read_a_chunk_at_a_time_and_sent_without_waiting() -> None:
     core = wanting()
     for offset in (0, 4, 8):
         done = step(core, answer(core, 3, offset))
         (sent,) = done.of(SnapshotChunk)
         assert (sent.offset, sent.data, sent.last) == (offset, DATA[offset:][:4], offset == 8)
-        done = step(core, replied(core, min(offset + 4, 10)))
         assert [wanted.offset for wanted in done.snapshot_requests] == (
             [offset + 4] if offset < 8 else []
         )
+    assert not step(core, *[replied(core, end) for end in (4, 8, 10)]).snapshot_requests
     done = step(core, AppendReply(core.term, 3, 1, True, 6, 0, 0))
     assert state(core) is ProgressState.REPLICATE
     assert [m.commit for m in done.of(Heartbeat) if m.receiver == 3] == [6]
 
 
-@pytest.mark.parametrize(("trouble", "next_kib"), [("slow", 1024), ("skip", 1024), ("lost", 256)])
-def test_chunks_grow_while_they_are_answered_promptly(trouble: str, next_kib: int) -> None:
-    core, sizes = wanting(), [256 * 1024]
+KIB = 1024
 
-    def send() -> None:
-        step(core, SnapshotChunkRead(3, 6, 1, sum(sizes[:-1]), bytes(sizes[-1]), False, 2**30))
 
-    for _ in range(69):
-        send()
-        sizes.append(step(core, replied(core, sum(sizes))).snapshot_requests[0].max_bytes)
-    assert [size // 1024 for size in sizes] == [256] * 32 + [512] * 16 + [1024] * 8 + [2048] * 14
-    send()
-    requests, waited_ms = [], {"slow": 50, "skip": 0, "lost": 1100}[trouble]
-    for now_ms in range(core.deadline_ms, core.deadline_ms + waited_ms, 10):
-        requests += step(core, Tick(now_ms), *alive(core, 2, 3)).snapshot_requests
-    if trouble != "lost":
-        requests += step(core, replied(core, sum(sizes) + (trouble == "skip"))).snapshot_requests
-    assert [wanted.max_bytes // 1024 for wanted in requests] == [next_kib]
+class Sending:
+    """A leader that sends server 3 a large snapshot, and whose disk answers at once."""
+
+    def __init__(self) -> None:
+        self.core = compacted()
+        self.now_ms = self.core.deadline_ms
+        self.core.advance_clock(self.now_ms)
+        self.chunks = self.step(PeerReset(3))
+
+    def step(self, *messages: Any) -> list[tuple[int, int]]:
+        """The start and the end of each chunk that is sent."""
+        done, chunks = step(self.core, *messages), []
+        while done.snapshot_requests:
+            (wanted,) = done.snapshot_requests
+            data = bytes(wanted.max_bytes)
+            done = step(self.core, SnapshotChunkRead(3, 6, 1, wanted.offset, data, False, 2**40))
+            chunks += [(one.offset, one.offset + len(one.data)) for one in done.of(SnapshotChunk)]
+        return chunks
+
+    def wait(self, duration_ms: int) -> list[tuple[int, int]]:
+        chunks = []
+        for _ in range(duration_ms // 10):
+            self.now_ms += 10
+            chunks += self.step(Tick(self.now_ms), *alive(self.core, 2, 3))
+        return chunks
+
+    def round_trip(self, duration_ms: int) -> int:
+        """Acknowledge all chunks after a time, and return the KiB that are then in flight."""
+        assert not self.wait(duration_ms)
+        self.chunks = self.step(*[replied(self.core, end) for _, end in self.chunks])
+        return (self.chunks[-1][1] - self.chunks[0][0]) // KIB
+
+    def grown(self) -> Sending:
+        while len(self.chunks) < 4:
+            self.round_trip(10)
+        return self
+
+
+def test_the_window_follows_the_delay_of_the_replies_within_its_limits() -> None:
+    sending = Sending()
+    prompt = [sending.round_trip(10) for _ in range(20)]
+    assert prompt == sorted(prompt) and prompt[0] == 512 and 16 * KIB <= prompt[-1] <= 18 * KIB
+    late = [sending.round_trip(200) for _ in range(9)]
+    assert late == sorted(late, reverse=True) and late[-1] == 256
+
+
+def test_a_gap_is_sent_again_at_once_and_only_once() -> None:
+    sending = Sending().grown()
+    (start, end), *rest = sending.chunks
+    assert sending.step(*[replied(sending.core, start)] * len(rest)) == [(start, end)]
+    # The first chunks were only late, and their copies are refused in turn.
+    further = sending.step(replied(sending.core, end))
+    assert len(further) > 1 and not sending.step(replied(sending.core, end))
+
+
+def test_a_follower_that_skips_is_sent_what_it_wants_at_once() -> None:
+    sending = Sending().grown()
+    wanted = sending.chunks[1][0] + 5
+    assert sending.step(replied(sending.core, wanted)) == [(wanted, wanted + 256 * KIB)]
+
+
+def test_a_link_that_is_slower_than_the_time_out_is_not_filled_with_copies() -> None:
+    sending, copies = Sending(), []
+    for _ in range(5):
+        copies.append(len(sending.wait(2_500)))
+        sending.chunks = sending.step(replied(sending.core, sending.chunks[0][1]))
+    assert copies[0] == 1 and copies[2:] == [0, 0, 0]
 
 
 def test_entries_are_not_sent_meanwhile_and_all_afterwards() -> None:

@@ -239,6 +239,7 @@ class Process:
                 "append_entries_max": swarm.append_entries_max,
                 "append_bytes_max": swarm.append_bytes_max,
                 "inflight_bytes_max": max(65_536, swarm.append_bytes_max),
+                "append_window_bytes_min": max(16_384, swarm.append_bytes_max),
                 "snapshot_chunk_bytes": swarm.snapshot_chunk_bytes,
                 "snapshot_retry_ms": 2 * swarm.election_timeout_min_ms,
             },

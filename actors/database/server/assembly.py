@@ -77,6 +77,7 @@ from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import Entry
 from rayft.actors.raft.ready import Restored, Role, SnapshotMark
+from rayft.actors.raft.round_trip import QuorumRoundTrip
 from rayft.graph.engine import Engine
 from rayft.graph.values.temporal.values import date_time_of
 
@@ -545,6 +546,9 @@ class Assembly(Keeper):
 
     def leased_index(self) -> int:
         return self.core.leased_index(self.now_ms)
+
+    def round_trip(self) -> QuorumRoundTrip:
+        return self.core.quorum_round_trip
 
     def voters(self) -> Collection[int]:
         return self.core.membership.voters

@@ -9,6 +9,7 @@ from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.peer_messages import ImageWanted
 from rayft.actors.database.rpc.requests import EraseDeletedData
 from rayft.actors.database.state_machine.divergence import Divergence
+from rayft.actors.raft.round_trip import QuorumRoundTrip
 
 __all__ = ["Host"]
 
@@ -34,6 +35,9 @@ class Host(Protocol):
 
     def leased_index(self) -> int:
         """The index that a read must include while this leader has a lease; else -1."""
+
+    def round_trip(self) -> QuorumRoundTrip:
+        """This leader's round trip to the nearest majority."""
 
     def voters(self) -> Collection[int]: ...
 

@@ -28,6 +28,7 @@ from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
+from rayft.actors.raft.round_trip import QuorumRoundTrip
 from rayft.bolt.records import decode_messages
 from rayft.graph.engine import Engine
 from tests.make_request import Autocommit, make_request
@@ -107,6 +108,9 @@ class OneMachine:
     def leased_index(self) -> int:
         replica = self.machine.replica
         return replica.applied_index if self.leased and replica.leading_term else -1
+
+    def round_trip(self) -> QuorumRoundTrip:
+        return QuorumRoundTrip()
 
     def member_formats(self) -> tuple[int, bool]:
         return formats.OLDEST, True

@@ -201,11 +201,12 @@ class Intake:
         self, contexts: list[RequestContext], write: Write, seconds: float
     ) -> None:
         write.waits_for_long_writes = write.waits_for_locks = True
+        write.may_become_long = len(contexts) == 1
         for context in contexts:
             context.run_seconds += seconds / len(contexts)
             if context.transaction is not None and context.transaction.has_outside_effects:
-                # A statement runs again after a lock wait, which would repeat its external effects.
-                write.waits_for_locks = False
+                # In both cases the statement runs again, which would repeat its external effects.
+                write.waits_for_locks = write.may_become_long = False
         self.pipeline.commit(write)
         for context, result in zip(contexts, write.results, strict=True):
             self._succeed(context, result)
@@ -287,6 +288,8 @@ class Intake:
         write_set = recording.work.write_set
         parts = () if write_set.empty else (WritePart(write_set, *recording.written.joined()),)
         write = Write(context, parts, snapshot=snapshot, waits_for_long_writes=True)
+        # As a long write, a serializable COMMIT would hold up all others anyway.
+        write.may_become_long = not recording.serializable
         if parts and self.pipeline.base.triggers.active:
             self.pipeline.check_conflicts(write)
             start = self.pipeline.newest()

@@ -26,6 +26,7 @@ from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
+from rayft.actors.database.execution.scheduler import Overran
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.write import Write
@@ -78,6 +79,7 @@ class CommitPipeline:
         capture: Callable[[Root, WriteSet, RequestContext], None],
         room: RoomWatch,
         long_writes: LongWrites,
+        would_stage: Callable[[ServerDatabase, int], bool],
     ) -> None:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
@@ -93,6 +95,7 @@ class CommitPipeline:
         self._capture = capture
         self._room = room
         self.long_writes = long_writes
+        self._would_stage = would_stage
 
     def newest(self) -> Root:
         """The graph with all accepted writes. It is read-only, and valid until the next write."""
@@ -139,7 +142,8 @@ class CommitPipeline:
     def commit(self, write: Write) -> None:
         """Validate a write, and add it to the log entry.
 
-        Raises ``GraphError``, ``BlockedByLongWrite`` or ``Locked``, and then changes nothing.
+        Raises ``GraphError``, ``BlockedByLongWrite``, ``Locked`` or ``Overran``, and then changes
+        nothing.
         """
         if not write.parts:
             return
@@ -219,6 +223,9 @@ class CommitPipeline:
                     write_set, matrices=self._format >= formats.MATRIX_COLUMNS
                 )
             check_size(size := size + len(part.encoded))
+            is_large = size > limits.LONG_WRITE_BYTES_MIN and write.may_become_long
+            if is_large and self._would_stage(self.database, size):
+                raise Overran
             self._room.admit(self.database, write_set, len(part.encoded))
             if given is None:
                 if may_wait and is_packed(part.encoded) and not write_set.triggers:

@@ -1,9 +1,12 @@
 """Replicates a large write set in several parts, ahead of its transaction's log entry.
 
-No write can overtake an entry that is in the log, and a large one takes long to replicate. So while
-other clients write, the leader *stages* the write set of a finished long write: it proposes a part,
-with the writes that wait, and the next part when those are committed. The transaction's own entry
-is then small, and says that its write set is what was staged (``log_commands.py``).
+No write can overtake an entry that is in the log, and a large one takes long to replicate. So the
+leader *stages* the write set of a finished long write: it proposes a few parts, with the writes
+that wait, and further parts as those are committed. The transaction's own entry is then small, and
+says that its write set is what was staged (``log_commands.py``).
+
+The uncommitted parts are what a small write has to wait for. Their number follows the time that
+they take to commit (``raft/window.py``): it is just large enough to fill the link.
 
 Staged bytes mean nothing by themselves. A part at offset 0 replaces them, and the first entry of a
 new leader discards them. No snapshot is taken while there are any, so every replica that applies
@@ -15,9 +18,15 @@ from __future__ import annotations
 from rayft.actors.base import limits
 from rayft.actors.database.state_machine.commit.long_writes import WriteAttempt
 from rayft.actors.database.state_machine.log_commands import StagedPart
+from rayft.actors.raft.window import Window
 from rayft.graph.errors import CorruptionError
 
 __all__ = ["StagedBytes", "Staging"]
+
+# Parts are late if they take more than this many round trips to commit. While no other client
+# writes, they may take some time more.
+PROMPT_ROUND_TRIPS = 3
+UNDISTURBED_MS = 250
 
 
 class StagedBytes:
@@ -64,8 +73,22 @@ class Staging:
         self.attempt: WriteAttempt | None = None
         self._encoded = b""
         self._offset = 0
+        # The uncommitted parts, by the versions of their proposals.
+        part_bytes = limits.STAGED_PART_BYTES
+        self.window = Window(part_bytes, limits.STAGED_PARTS_MAX * part_bytes)
 
-    def begin(self, attempt: WriteAttempt) -> None:
+    def is_worthwhile(self, size: int, *, has_others: bool) -> bool:
+        """Whether one entry of ``size`` bytes could delay other writes for longer than parts do."""
+        return size > max(2 * limits.STAGED_PART_BYTES, 0 if has_others else self.window.size_bytes)
+
+    def committed(self, version: int, now_ms: float, trip_ms: int, *, has_others: bool) -> None:
+        """Adapt the window to the commit of a proposal, given the round trip to a majority."""
+        prompt_ms = PROMPT_ROUND_TRIPS * trip_ms + (0 if has_others else UNDISTURBED_MS)
+        self.window.acknowledge(version, now_ms, prompt_ms)
+
+    def begin(self, attempt: WriteAttempt, *, has_others: bool) -> None:
+        if has_others:
+            self.window.shrink()
         self.attempt, self._encoded, self._offset = attempt, attempt.part.encoded, 0
 
     def end(self) -> None:

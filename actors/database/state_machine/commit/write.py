@@ -57,6 +57,8 @@ class Write(Struct):
     # Whether to wait for locks on this write's keys. If False, the locks' holders conflict at
     # COMMIT.
     waits_for_locks: bool = False
+    # Whether the request may run again as a long write, if its write set is large enough to stage.
+    may_become_long: bool = False
 
     @property
     def is_transaction(self) -> bool:

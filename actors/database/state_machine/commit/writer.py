@@ -2,8 +2,9 @@
 
 COMMITs and autocommit writes wait in one queue. Whenever no batch is under way, all that wait are
 executed in their order and proposed as one log entry. So batches grow with the load: one entry, one
-sync and one message serve many transactions. A transaction that fails is answered with its batch,
-too, because what made it fail may not be committed yet.
+sync and one message serve many transactions. If the other servers are far away, several batches are
+under way at once. A transaction that fails is answered with its batch, too, because what made it
+fail may not be committed yet.
 
 A batch may have writes of any databases, and executes them database by database. While the queue is
 longer than a batch, the writes of other databases go before those of the busy ones. No batch is
@@ -21,6 +22,7 @@ import threading
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
+from itertools import islice
 from math import inf
 
 from rayft.actors.base import limits
@@ -51,6 +53,7 @@ from rayft.actors.database.state_machine.log_commands import StagedPart
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.actors.raft.ready import RefusalReason, Role
+from rayft.actors.raft.window import overlapping_batches
 from rayft.graph.errors import (
     CorruptionError,
     GraphError,
@@ -148,19 +151,19 @@ class Writer:
             finished = long_writes.ready() if long_writes.writes else None
             if not ((finished or self.waiting) and self.has_room()) or self.changes_directory:
                 break
-            # A batch costs the same messages and syncs however small it is. So while one is
-            # uncommitted, let writes accumulate, unless there are already enough for a large batch.
-            gathers = self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN
-            if gathers and not (finished and finished.has_yielded):
+            if finished is not None and self._is_to_stage(finished):
+                if not self._staging.window.is_full:
+                    self._propose_part()
+                    continue
+                if not self.waiting:
+                    break
+                finished = None
+            gathers = finished is None or not finished.has_yielded
+            if gathers and (delay := self._gathering_seconds()):
                 break
             if finished is None:
                 if delay := self._group_commit_delay():
                     break
-            elif self._is_to_stage(finished):
-                if self.waiting:
-                    self._execute(self._next_batch())
-                self.propose(log_commands.encode(self._staging.next_part()))
-                continue
             elif self.waiting and not finished.has_yielded and _is_large(finished):
                 finished.has_yielded, finished = True, None
             else:
@@ -171,7 +174,37 @@ class Writer:
         # Otherwise they could starve.
         if long_writes.writes and not (self._released and self.waiting):
             long_writes.start_queued()
-        return delay
+        return 0.0 if delay == inf else delay
+
+    def _gathering_seconds(self) -> float:
+        """How long writes accumulate before the next batch; ``inf`` to wait for a commit.
+
+        A batch costs the same messages and syncs however small it is. So while one is uncommitted,
+        the next waits, unless it is large already. If the majority is far away, a few batches are
+        spread over each round trip.
+        """
+        pending = self._replica.pending
+        if not pending or self._holds_awaited_lock():
+            return 0.0
+        round_trip_ms = self._host.round_trip().smoothed_ms
+        further = overlapping_batches(round_trip_ms)
+        if len(self.waiting) >= limits.OVERLAPPING_BATCH_MIN:
+            batches = len(pending) - len(self._staging.window.inflight)
+            return 0.0 if batches < limits.LARGE_BATCHES_MAX + further else inf
+        if not further or sum([len(one.payload) for one in pending]) > limits.OVERLAPPING_BYTES_MAX:
+            return inf
+        due = pending[-1].proposed_at + round_trip_ms / 1000 / (further + 1)
+        return max(due - self._clock(), 0.0)
+
+    def _holds_awaited_lock(self) -> bool:
+        """Whether a queued COMMIT holds a lock for which another transaction waits."""
+        with self._mutex:
+            first = list(islice(self.waiting, limits.OVERLAPPING_BATCH_MIN))
+        return any(
+            one.database.locks.blocks_others(one.transaction)
+            for one in first
+            if one.database.locks.waiting and one.transaction is not None
+        )
 
     def _next_batch(self) -> list[RequestContext]:
         """Take the writes of one batch from the queue."""
@@ -192,8 +225,32 @@ class Writer:
         if not attempt.has_had_turn:
             attempt.has_had_turn = True
             if self._gains_by_staging(write.context.database, attempt):
-                self._staging.begin(attempt)
+                self._staging.begin(attempt, has_others=self._has_others())
         return self._staging.lacks_parts_of(attempt)
+
+    def _propose_part(self) -> None:
+        """Propose the waiting writes, and then the next part of the write set that is staged."""
+        if self.waiting:
+            self._execute(self._next_batch())
+        part = self._staging.next_part()
+        self.propose(log_commands.encode(part))
+        self._staging.window.sent(self._replica.version, len(part.data), self._clock() * 1000)
+
+    def _has_others(self) -> bool:
+        """Whether other clients than those of long writes are writing."""
+        return bool(self.waiting) or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
+
+    def _would_stage(self, database: ServerDatabase, size: int) -> bool:
+        """Whether a write set of ``size`` bytes is proposed in parts, if it is a long write's.
+
+        A leader with followers stages even while nobody else writes, since a link may be so thin
+        that somebody begins to before the write is committed.
+        """
+        has_others = self._has_others()
+        if not (has_others or len(self._host.voters()) > 1) or self.room.disk_refusal:
+            return False
+        is_final = database.head.changes.mode == OFF  # or the capture encodes it again
+        return is_final and self._staging.is_worthwhile(size, has_others=has_others)
 
     def _gains_by_staging(self, database: ServerDatabase, attempt: WriteAttempt) -> bool:
         """Whether to propose a write set in parts, because one entry would delay other writes.
@@ -201,12 +258,11 @@ class Writer:
         A write set is staged only if it will be accepted, and will not be encoded again.
         """
         size = len(attempt.part.encoded)
-        has_others = self.waiting or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
-        if not has_others or size <= 2 * limits.STAGED_PART_BYTES:
-            return False
-        if self.room.disk_refusal:
-            return False
-        if attempt.error is not None or not database.is_open or database.head.changes.mode != OFF:
+        if (
+            attempt.error is not None
+            or not database.is_open
+            or not self._would_stage(database, size)
+        ):
             return False
         try:
             check_size(size)
@@ -232,8 +288,10 @@ class Writer:
         writes, now, locks = len(self.waiting), self._clock(), self.waiting[0].database.locks
         wanted = writes + locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
         since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
-        if writes < limits.GROUP_COMMIT_WRITES and self._executor.transactions.have_begun(
-            wanted, since
+        if (
+            writes < limits.GROUP_COMMIT_WRITES
+            and self._executor.transactions.have_begun(wanted, since)
+            and not self._holds_awaited_lock()
         ):
             return max(self.waiting[0].received + limits.GROUP_COMMIT_SECONDS_MAX - now, 0.0)
         return 0.0
@@ -319,7 +377,9 @@ class Writer:
     def _pipeline(self, database: ServerDatabase, entry: DraftEntry) -> CommitPipeline:
         format = self._replica.format
         captures = partial(capture, self._executor, self._host.server_id, format)
-        return CommitPipeline(database, entry, format, captures, self.room, self.long_writes)
+        return CommitPipeline(
+            database, entry, format, captures, self.room, self.long_writes, self._would_stage
+        )
 
     def commit_alone(self, database: ServerDatabase, write: Write) -> list[bytes]:
         """Accept a write that gets a log entry of its own, and return its encoded write sets.
@@ -386,12 +446,17 @@ class Writer:
     def committed(self, speculation: Speculation, index: int) -> Replies:
         """The replies to the requests of a proposal that is committed at ``index``."""
         self._committed_at = self._clock()
+        if self._staging.window.inflight:
+            now_ms, trip_ms = self._committed_at * 1000, self._host.round_trip().min_ms
+            has_others = self._has_others()
+            self._staging.committed(speculation.version, now_ms, trip_ms, has_others=has_others)
         return [(context, reply(index)) for context, reply in speculation.answers]
 
     def refused(self, version: int, reason: RefusalReason) -> None:
         """Undo a proposal that was not appended, and all later ones, which build on it."""
         self._generation += 1
         self._staging.end()
+        self._staging.window.reset()
         status = Status.OVERLOADED if reason is RefusalReason.OVERLOADED else Status.NOT_LEADER
         undone = self._replica.take_back(version)
         self._refuse(_contexts(undone), status)
@@ -402,6 +467,7 @@ class Writer:
         """Drop the pending proposals unanswered: only the next leader can tell their outcome."""
         self._generation += 1
         self._staging.end()
+        self._staging.window.reset()
         transactions = self._executor.transactions
         dropped = self._replica.follow()
         log.info("lost the leadership", unknown_batches=len(dropped))
