@@ -67,6 +67,7 @@ __all__ = [
     "GROUPS",
     "HEALTH_FIGURES",
     "IDENTITIES",
+    "JOINED_PARTS",
     "KEPT_TRIGGER_RUNS",
     "LABEL_SETS",
     "LOST_GROUPS",
@@ -175,6 +176,8 @@ HEALTH_FIGURES = 9
 
 # From this format on, a server's actor has a method of its own for bulk data (``rpc/traffic.py``).
 BULK_CALLS = 9
+# From this format on, one request of a restore may hold several parts.
+JOINED_PARTS = 9
 
 
 def require(needed: int, in_force: int, what: str) -> None:

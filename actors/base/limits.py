@@ -78,6 +78,12 @@ BATCH_REQUESTS_MAX = 1_024
 # --- server ------------------------------------------------------------------
 # Rows travel in pieces of about this size; a larger result is asked for piece by piece.
 REPLY_BYTES_MAX = 256 * 1024
+# A gateway asks another host for larger replies, and for more rows than its client has asked for
+# (``gateway/session/read_ahead.py``). Its results share READ_AHEAD_BYTES_MAX, which is half of what
+# a server keeps for a gateway until it is acknowledged.
+LARGE_REPLY_BYTES_MAX = 4 * 2**20
+READ_AHEAD_BYTES_MAX = 16 * 2**20
+READ_AHEAD_ROWS_MAX = 2**18
 # The first reply of a read is small, so that the client gets its first rows while the rest is being
 # computed.
 FIRST_REPLY_BYTES_MAX = 16 * 1024
@@ -89,6 +95,10 @@ SPECULATIONS_MAX = 64
 # (execute, sync, send, apply). Distant servers get further batches (``raft/window.py``).
 OVERLAPPING_BATCH_MIN = 128
 LARGE_BATCHES_MAX = 4
+# No further batch starts for the sake of distant servers while this many bytes are uncommitted.
+OVERLAPPING_BYTES_MAX = 16 * 2**20
+# The limit on the uncommitted batches of one CALL IN CONCURRENT TRANSACTIONS.
+CONCURRENT_BATCHES_MAX = 16
 # Group commit, as with PostgreSQL's commit_delay and commit_siblings. While at least SIBLINGS_MIN
 # other transactions younger than SIBLING_AGE_SECONDS_MAX are open, a write waits up to SECONDS_MAX
 # for its batch to reach WRITES writes.
@@ -301,8 +311,10 @@ BACKUPS_MAX = 2
 RESTORE_BYTES_MAX = (
     os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") if hasattr(os, "sysconf") else 0
 )
-# The size limit of the data in one RESTORE DATABASE PART request.
+# The size limit of one part of a restore. From format 9 on, a client may join several parts into
+# one RESTORE DATABASE PART request.
 RESTORE_PART_BYTES_MAX = 1 * 2**20
+RESTORE_PARTS_JOINED_MAX = 8
 # The idle timeout after which a restore is abandoned.
 RESTORE_IDLE_SECONDS_MAX = 60.0
 

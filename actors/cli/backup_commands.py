@@ -80,8 +80,9 @@ from rayft.graph.errors import ErrorText
 
 __all__ = ["backup", "restore"]
 
-# The number of rows that the driver fetches at a time. They total a few megabytes.
-FETCH_ROWS = 32
+# The number of rows that the driver asks for at a time, and then reads one by one. Each request
+# costs a round trip, and after an error the driver reads the rest of these rows.
+FETCH_ROWS = 256
 
 _UNITS = {"m": "minutes", "h": "hours", "d": "days", "w": "weeks"}
 _DURATION = re.compile(r"([1-9]\d{0,4})([mhdw])")

@@ -196,7 +196,8 @@ def test_the_window_follows_the_delay_of_the_replies_within_its_limits() -> None
 
 def test_a_gap_is_sent_again_at_once_and_only_once() -> None:
     sending = Sending().grown()
-    (start, end), *rest = sending.chunks
+    (start, _), *rest = sending.chunks
+    end = start + 256 * KIB
     assert sending.step(*[replied(sending.core, start)] * len(rest)) == [(start, end)]
     # The first chunks were only late, and their copies are refused in turn.
     further = sending.step(replied(sending.core, end))

@@ -552,8 +552,9 @@ class Executor:
         request = context.request
         cursor.transaction.check_not_aborted()
         cursor.finished = type(request) is Discard
-        rows = request.rows if type(request) is Pull else 0
-        reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, self.runtime.clock)
+        rows, wanted = (request.rows, request.bytes_max) if type(request) is Pull else (0, 0)
+        bytes_max = max(min(wanted, limits.LARGE_REPLY_BYTES_MAX), limits.REPLY_BYTES_MAX)
+        reply = cursor.next_reply(request.id, rows, bytes_max, self.runtime.clock)
         if cursor.finished:
             self.transactions.remove_cursor(cursor)
         return reply

@@ -187,6 +187,7 @@ class Pull(Request, kw_only=True, tag=3):
 
     cursor: int
     rows: int = -1
+    bytes_max: int = 0  # asks for a larger reply than usual; servers before 0.8.0 ignore it
 
 
 class Discard(Request, kw_only=True, tag=4):

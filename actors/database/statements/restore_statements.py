@@ -164,8 +164,9 @@ def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
     if verb == "CANCEL":
         return CancelRestore(restore)
     data = _value(parameters, "data", bytes)
-    if not 1 <= len(data) <= limits.RESTORE_PART_BYTES_MAX:
-        raise _wrong(f"$data must have from 1 to {limits.RESTORE_PART_BYTES_MAX} bytes")
+    bytes_max = limits.RESTORE_PARTS_JOINED_MAX * limits.RESTORE_PART_BYTES_MAX
+    if not 1 <= len(data) <= bytes_max:
+        raise _wrong(f"$data must have from 1 to {bytes_max} bytes")
     return PartOfRestore(restore, _value(parameters, "offset", int), data)
 
 

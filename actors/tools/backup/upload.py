@@ -11,12 +11,13 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from itertools import chain
+from itertools import chain, islice
 from typing import Any
 
 from msgspec import json
 
 from rayft.actors.base import formats, limits
+from rayft.actors.base.pace import Pace
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.storage.backup_file import in_pieces
 from rayft.actors.database.storage.packed_blocks import PackedBlock
@@ -117,12 +118,10 @@ class Uploader:
         tops: Sequence[bytes] = (),
     ) -> None:
         ((restore, *_),) = self._begin(run, size, uuid, branches)
-        offset = 0
+        joined_max = limits.RESTORE_PARTS_JOINED_MAX if self._format >= formats.JOINED_PARTS else 1
         try:
-            for data in parts:
-                _send_part(run, {"restore": restore, "offset": offset, "data": data})
-                offset += len(data)
-                self._sent_bytes += len(data)
+            for sent in _send_parts(run, restore, iter(parts), Pace(joined_max)):
+                self._sent_bytes += sent
                 self._progress(self._sent_bytes, size if uuid is None else 0)
         except BaseException:
             with suppress(Exception):  # do not mask the original error
@@ -151,9 +150,31 @@ def _with_branches(
     yield lasts[0]
 
 
+def _send_parts(run: RunStep, restore: str, parts: Iterator[bytes], pace: Pace) -> Iterator[int]:
+    """Send parts, several in one request if the cluster is far away, and yield the bytes sent."""
+    offset = 0
+    while some := list(islice(parts, pace.scale)):
+        started, size = time.monotonic(), sum(map(len, some))
+        values = {"restore": restore, "offset": offset}
+        # Servers that have no room for the joined parts may have it for one at a time.
+        if len(some) > 1 and _try_part(run, values | {"data": b"".join(some)}) == "done":
+            offset += size
+        else:
+            for data in some:
+                _send_part(run, values | {"offset": offset, "data": data})
+                offset += len(data)
+        pace.note(time.monotonic() - started)
+        yield size
+
+
+def _try_part(run: RunStep, values: dict[str, Any]) -> Any:
+    """Send a part once. Returns "done", or the reason for which the servers cannot take it yet."""
+    return run("RESTORE DATABASE PART", values)[0][0]
+
+
 def _send_part(run: RunStep, values: dict[str, Any]) -> None:
     deadline = time.monotonic() + WAIT_SECONDS_MAX
-    while (result := run("RESTORE DATABASE PART", values)[0][0]) != "done":
+    while (result := _try_part(run, values)) != "done":
         if time.monotonic() >= deadline:
             reason = ErrorText.parse(str(result)).cause.rstrip(".")
             raise BackupRefused(

@@ -8,6 +8,7 @@ one move.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import count
 from math import inf
@@ -16,6 +17,7 @@ from typing import Final
 from msgspec import msgpack
 
 from rayft.actors.base.logs import log
+from rayft.actors.base.pace import Pace
 from rayft.actors.database.databases.catalog import FIRST_GROUP, Move
 from rayft.actors.database.gateway.cluster import publishing
 from rayft.actors.database.gateway.cluster.caller import Caller
@@ -54,6 +56,8 @@ _ATTEMPTS: Final = 4
 # How long the driver retries freezing the source database (blocking its writes). After that, it
 # copies the new writes before it tries again.
 _FREEZE_SECONDS: Final = 1.0
+# The limit on the pieces in one ``Store``.
+_JOINED_PIECES_MAX: Final = 4
 _DECIDED: Final = (
     MoveStage.LEFT,
     MoveStage.KEPT,
@@ -154,29 +158,56 @@ class MoveDriver:
 
         Each round copies what has changed meanwhile. Writes are blocked for the last round.
         """
-        known = target.data
-        move, pieces, rounds = self._move, count(), Rounds(self._clock())
+        move, rounds = self._move, Rounds(self._clock())
         copy = self._caller.view.key ^ self._caller.router.delivery.new_id()
+        fetches = (Fetch(move, copy, n, b"" if n else target.data, target.format) for n in count())
         deadline = inf
         while True:
-            piece = await self._step(
-                move.source, Fetch(move, copy, next(pieces), known, target.format)
-            )
-            known = b""
-            if piece.data:
-                await self._step(move.target, Store(move, piece.data))
-                rounds.add_piece()
+            piece = await self._copy_round(fetches, rounds)
             if piece.top:
                 return piece.top
-            if piece.ends_round:
-                obstacle = "It changes faster than it can be copied"
-                if rounds.leaves_little(self._clock()):
-                    freeze = Advance(move, MoveStage.FROZEN)
-                    obstacle = (await self._repeat(move.source, freeze, _FREEZE_SECONDS)).obstacle
-                if obstacle and self._clock() > deadline:
-                    raise GraphError(obstacle)
-                deadline = min(deadline, self._clock() + OBSTACLE_SECONDS)
-                rounds.begin_next(self._clock())
+            obstacle = "It changes faster than it can be copied"
+            if rounds.leaves_little(self._clock()):
+                freeze = Advance(move, MoveStage.FROZEN)
+                obstacle = (await self._repeat(move.source, freeze, _FREEZE_SECONDS)).obstacle
+            if obstacle and self._clock() > deadline:
+                raise GraphError(obstacle)
+            deadline = min(deadline, self._clock() + OBSTACLE_SECONDS)
+            rounds.begin_next(self._clock())
+
+    async def _copy_round(self, fetches: Iterator[Fetch], rounds: Rounds) -> MoveAnswer:
+        """Copy the pieces of one round, and return the last one.
+
+        The target must get the blocks in order, so one ``Store`` is under way at a time. Meanwhile
+        the next pieces are fetched. Several go into one ``Store`` if the groups are far away.
+        """
+        pace, storing = Pace(_JOINED_PIECES_MAX), None
+        blocks: list[bytes] = []
+        try:
+            while True:
+                piece = await self._step(self._move.source, next(fetches))
+                is_last = piece.ends_round or bool(piece.top)
+                if piece.data:
+                    blocks.append(piece.data)
+                    rounds.add_piece()
+                if storing and (is_last or storing.done() or len(blocks) >= pace.scale):
+                    await storing
+                    storing = None
+                if is_last:
+                    await self._store(blocks, pace)
+                    return piece
+                if blocks and storing is None:
+                    storing, blocks = asyncio.create_task(self._store(blocks, pace)), []
+        finally:
+            if storing is not None:
+                storing.cancel()
+                await asyncio.gather(storing, return_exceptions=True)
+
+    async def _store(self, blocks: list[bytes], pace: Pace) -> None:
+        if blocks:
+            started = self._clock()
+            await self._step(self._move.target, Store(self._move, b"".join(blocks)))
+            pace.note(self._clock() - started)
 
     async def _step(self, group: int, step: Step) -> MoveAnswer:
         """Retry a step until the group no longer postpones it. Raises ``_Decided``."""

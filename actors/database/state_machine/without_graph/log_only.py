@@ -12,6 +12,7 @@ from typing import Any
 
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.logs import log
+from rayft.actors.base.pace import Pace
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, SendNote
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.database.state_machine.state_machine import StateMachine
@@ -27,6 +28,8 @@ __all__ = ["LogOnlyMachine", "LogOnlyReplica", "SnapshotFetch"]
 
 # The timeout after which a chunk is requested again.
 RETRY_SECONDS = 2.0
+# The limit on the chunks of a snapshot that are requested at once from a distant leader.
+CHUNKS_ASKED_MAX = 32
 
 
 class LogOnlyReplica(Replica):
@@ -87,19 +90,37 @@ class SnapshotFetch:
         self._mark = (0, 0)  # index, term
         self.offset = 0  # the offset of the next bytes to fetch
         self.name = ""
-        self._asked_at = float("-inf")
+        self._asked_at = float("-inf")  # when the chunks that are awaited were requested
+        self._asked_until = 0  # the offset at which they end
+        self._heard_at = float("-inf")  # when a chunk was last requested or taken
+        self._pace = Pace(CHUNKS_ASKED_MAX)
 
     def sweep(self, leader: int, now: float) -> None:
         """Request the next chunk if that is due. ``leader`` is another server, or 0."""
-        if leader and not self.name and now - self._asked_at >= RETRY_SECONDS:
+        if leader and not self.name and now - self._heard_at >= RETRY_SECONDS:
             self._ask(leader, now)
 
     def _ask(self, leader: int, now: float) -> None:
         if leader != self._sender:
             self._sender, self._mark, self.offset = leader, (0, 0), 0
-        self._asked_at = now
-        wanted = ImageWanted(self._at_least, *self._mark, self.offset)
-        self._post(SendNote(leader, wanted))
+        self._pace = Pace(CHUNKS_ASKED_MAX)
+        self._ask_for(leader, range(self.offset, self.offset + 1), now)
+
+    def _ask_for(self, leader: int, offsets: range, now: float) -> None:
+        self._asked_at = self._heard_at = now
+        self._asked_until = offsets.stop
+        for offset in offsets:
+            self._post(SendNote(leader, ImageWanted(self._at_least, *self._mark, offset)))
+
+    def _go_on(self, chunk: ImageChunk, leader: int, now: float) -> None:
+        """Request the next chunks, once those that were requested have come or are of no use."""
+        self._heard_at, size = now, len(chunk.data)
+        if self.offset != chunk.offset + size or not chunk.offset:
+            self._ask(leader, now)
+        elif self.offset >= self._asked_until:
+            self._pace.note(now - self._asked_at)
+            end = min(self.offset + self._pace.scale * size, chunk.total)
+            self._ask_for(leader, range(self.offset, end, size), now)
 
     def take(self, chunk: ImageChunk, leader: int, now: float) -> None:
         """Store a chunk of the leader's snapshot. A chunk that is out of sequence is ignored."""
@@ -116,7 +137,7 @@ class SnapshotFetch:
         incoming.take(chunk.offset, chunk.data)
         self.offset = min(incoming.wanted, chunk.total)
         if self.offset < chunk.total:
-            self._ask(leader, now)
+            self._go_on(chunk, leader, now)
             return
         try:
             self.name = self._snapshots.finish_incoming(incoming, self._directory)

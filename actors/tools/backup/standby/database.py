@@ -56,10 +56,13 @@ __all__ = [
 
 # The size limits of one batch of transactions. A message to a server has at most 16 MiB.
 BATCH_BYTES: Final = 4 * 2**20
-BATCH_RECORDS: Final = 1_000
+BATCH_RECORDS: Final = 4_000
 RECORD_BYTES_MAX: Final = AUTHENTICATED.message_bytes_max - 65_536
 RETRY_SECONDS: Final = 1.0
+# The rows that the driver asks for at a time. Each request costs a round trip to the source, and
+# rows beyond a batch are read in vain. So for transactions, the number follows their size.
 FETCH_ROWS: Final = 100
+FETCH_RECORDS_MAX: Final = 1_000
 # The timeout for a follower's answer. The gateway of a frozen server keeps the connection alive for
 # minutes.
 FOLLOWER_SECONDS_MAX: Final = 10.0
@@ -122,6 +125,7 @@ class Standby:
         # that transaction, it counts as up to date as of that time.
         self._goal = 0, self._caught_up_at
         self._leader_only_until = 0.0
+        self._fetch_rows = FETCH_ROWS
 
     # ----------------------------------------------------------------- beginning
 
@@ -151,7 +155,7 @@ class Standby:
             capture = "ALTER DATABASE $name SET OPTION txLogEnrichment 'DIFF'"
             self._run(self._source, capture, {"name": self._database})
             report(f"{self._address} captures changes from now on")
-        self._idle_at, self._goal = "", (0, time.monotonic())
+        self._idle_at, self._goal, self._fetch_rows = "", (0, time.monotonic()), FETCH_ROWS
         with temporary_file() as file:
 
             def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
@@ -232,6 +236,8 @@ class Standby:
             ) from None
         records = self._read_changes(partial(_records, since=since))
         if records:
+            fitting = BATCH_BYTES * len(records) // sum(map(len, records))
+            self._fetch_rows = min(fitting + 1, FETCH_RECORDS_MAX)
             self._apply(since, records)
         self._idle_at = "" if records else since
         return self._progress()
@@ -308,7 +314,7 @@ class Standby:
 
     def _read_in_mode(self, mode: str, read: Read[T]) -> T:
         with self._source.session(
-            database=self._database, default_access_mode=mode, fetch_size=FETCH_ROWS
+            database=self._database, default_access_mode=mode, fetch_size=self._fetch_rows
         ) as session:
             return read(session, FOLLOWER_SECONDS_MAX if mode == neo4j.READ_ACCESS else None)
 

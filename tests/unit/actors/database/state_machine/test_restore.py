@@ -265,7 +265,10 @@ def test_parts_must_follow_one_another(machines: Machines) -> None:
         ("BEGIN", {"size": True, "replace": False}),
         ("PART", {"restore": "x", "offset": 0, "data": "text"}),
         ("PART", {"restore": "x", "offset": 0, "data": b""}),
-        ("PART", {"restore": "x", "offset": 0, "data": bytes(limits.RESTORE_PART_BYTES_MAX + 1)}),
+        (
+            "PART",
+            {"restore": "x", "offset": 0, "data": bytes(8 * 2**20 + 1)},
+        ),
         ("END", {}),
         ("FINISH", {}),
     ],
