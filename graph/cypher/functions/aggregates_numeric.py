@@ -66,11 +66,13 @@ class SumState(AggregateState):
 
     __slots__ = (
         "bound",
+        "count_bound",
         "counts",
         "duration_counts",
         "durations",
         "errors",
         "exact",
+        "exact_counts",
         "float_counts",
         "floats",
         "integers",
@@ -87,6 +89,9 @@ class SumState(AggregateState):
         # overflow.
         self.exact: dict[int, int] = {}
         self.bound = 0.0
+        # The same for the counts, because weighted rows can stand for more than 2**63 values.
+        self.exact_counts: Counter[int] = Counter()
+        self.count_bound = 0.0
         # Each group's sum of durations as (months, days, nanoseconds). These are plain integers,
         # because a sum may exceed the range of a Duration even if the average does not.
         self.durations: dict[int, tuple[int, int, int]] = {}
@@ -108,7 +113,7 @@ class SumState(AggregateState):
     ) -> None:
         """Like ``add``, but each value counts as often as its weight says."""
         self.counts = grown(self.counts, group_count)
-        np.add.at(self.counts, groups, weights)
+        self.add_weights(groups, weights)
         if vector.kind is Kind.FLOAT:
             self._add_floats(groups, group_count, vector.data, weights)
         elif vector.kind is Kind.INT and _magnitude(vector.data * 1.0 * weights) < SAFE_SUM:
@@ -127,6 +132,19 @@ class SumState(AggregateState):
             if float_rows:
                 floats = np.array([values[row] for row in float_rows])
                 self._add_floats(groups[float_rows], group_count, floats, weights[float_rows])
+
+    def add_weights(self, groups: IntArray, weights: IntArray) -> None:
+        """Add to the counts of some groups. ``counts`` is positive for each group with a value."""
+        self.count_bound += float(weights.sum(dtype=np.float64))
+        if self.count_bound >= SAFE_SUM:
+            for group, weight in zip(groups.tolist(), weights.tolist(), strict=True):
+                self.exact_counts[group] += max(int(weight) - 1, 0)
+            weights = np.minimum(weights, 1)
+        np.add.at(self.counts, groups, weights.astype(np.int64, copy=False))
+
+    def count(self, group: int) -> int:
+        """Return the number of a group's values."""
+        return int(self.counts[group]) + self.exact_counts[group] if group < len(self.counts) else 0
 
     def _add_duration(self, group: int, value: Any, times: int, name: str) -> None:
         if not isinstance(value, Duration):
@@ -199,13 +217,12 @@ class SumState(AggregateState):
 
     def total(self, group: int, name: str) -> Any:
         """Return one group's sum, or 0 if empty. Durations give (months, days, nanoseconds)."""
-        count = int(self.counts[group]) if group < len(self.counts) else 0
         duration = self.durations.get(group)
         integer = int(self.integers[group]) if group < len(self.integers) else 0
         integer += self.exact.get(group, 0)
         floating = group < len(self.float_counts) and self.float_counts[group] > 0
         if duration is not None:
-            if self.duration_counts[group] < count:
+            if self.duration_counts[group] < self.count(group):
                 raise CypherTypeError(
                     f"Invalid input for function `{name}()`: it cannot mix Numbers and Durations."
                 )
@@ -321,13 +338,14 @@ class AverageAggregate(SumAggregate):
         assert isinstance(state, SumState)
         counts = grown(state.counts, group_count)[:group_count]
         integers = grown(state.integers, group_count)[:group_count]
-        if not state.durations and not state.exact and (np.abs(integers) < _EXACT_FLOAT).all():
+        is_small = not (state.durations or state.exact or state.exact_counts)
+        if is_small and (np.abs(integers) < _EXACT_FLOAT).all():
             divisors = np.maximum(counts, 1.0)
             means = _means(state, integers, divisors) if len(state.floats) else integers / divisors
             return Vector(Kind.FLOAT, means, None if counts.all() else counts > 0)
         results: list[Any] = []
-        for group, count in enumerate(counts.tolist()):
-            if not count:
+        for group in range(group_count):
+            if not (count := state.count(group)):
                 results.append(None)
                 continue
             total = state.total(group, "avg")
@@ -376,9 +394,9 @@ class AverageOfSumsAggregate(AverageAggregate):
         super().update(state, groups, group_count, arguments[:1])
         counts, _ = present(arguments[1].data, arguments[0])
         groups, sums = present(groups, arguments[0])
-        more = np.maximum(counts.astype(np.int64) - 1, 0)
+        more = np.maximum(counts - 1, 0)
         state.counts = grown(state.counts, group_count)
-        np.add.at(state.counts, groups, more)
+        state.add_weights(groups, more)
         for row, value in enumerate(boxed(sums) if state.durations else ()):
             if isinstance(value, Duration):
                 state.duration_counts[int(groups[row])] += int(more[row])
