@@ -44,6 +44,7 @@ from rayft.graph.cypher.planner.context import (
     named_in_patterns,
 )
 from rayft.graph.cypher.planner.labels import label_conjuncts
+from rayft.graph.cypher.planner.matching.distinct_nodes import with_acyclic_modes
 from rayft.graph.cypher.planner.matching.estimates import SIDES, Estimates
 from rayft.graph.cypher.planner.matching.order import best_order
 from rayft.graph.cypher.planner.matching.paths import any_steps, finds_ends_first, plan_selected
@@ -150,6 +151,7 @@ class PatternSolver:
     def _add(self, patterns: tuple[s.PathPattern, ...], where: s.Expression | None) -> None:
         """Add the patterns and the predicate of a MATCH to the pattern graph."""
         self.clauses += 1
+        patterns, where = with_acyclic_modes(patterns, where)
         for name in free_variables((patterns, where)) if self.outer else ():
             if name in self.outer:
                 self.graph.labels.setdefault(name, set(self.context.labels.get(name, ())))
