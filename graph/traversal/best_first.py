@@ -21,9 +21,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.limits import ENTRY_WORK, HeldMemory
 from rayft.graph.traversal.path_sets import Fold, MustListError, PathSet, least_costs
-from rayft.graph.traversal.propagation import propagate_best
+from rayft.graph.traversal.propagation import MOVE_WORK, propagate_best
 from rayft.graph.traversal.subgraph import FloatArray, Subgraph
 from rayft.graph.traversal.unfolding import unfolded
 from rayft.graph.values.vector import IntArray
@@ -33,7 +33,9 @@ __all__ = ["CheapestFirst", "RankedPath"]
 # A search gives up after ``_WORK_MAX`` steps, plus ``_WORK_PER_ELEMENT`` for each node and edge of
 # its subgraph.
 _WORK_MAX, _WORK_PER_ELEMENT = 1 << 18, 16
-_WORK_PER_CHECK, _QUEUED_BYTES = 4_096, 200
+_WORK_PER_CHECK, _QUEUED_BYTES = 512, 200
+# The cost of one such step, in the units of ``limits.py``.
+_STEP_WORK = 2_000
 # Special moves in the queue that follow no edge: starting at a source, and ending the path.
 _BEGIN, _FINISH = -1, -2
 
@@ -88,10 +90,12 @@ class CheapestFirst:
             (cost, at, at, _BEGIN, node) for at, (cost, node) in enumerate(firsts) if cost < inf
         ]
         heapify(queue)
-        work, check_at, work_max = 0, 0, _WORK_MAX + _WORK_PER_ELEMENT * paths.subgraph.size
+        work = checked = check_at = 0
+        work_max = _WORK_MAX + _WORK_PER_ELEMENT * paths.subgraph.size
         while queue and queue[0][0] <= self.ceiling:
             if work >= check_at:
-                check_at = work + _WORK_PER_CHECK
+                paths.spend(_STEP_WORK * (work - checked))
+                checked, check_at = work, work + _WORK_PER_CHECK
                 paths.budget.check()
                 held.resize(_QUEUED_BYTES * (len(queue) + trail.count))
                 if work > work_max:
@@ -119,9 +123,13 @@ def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
     subgraph, budget = paths.subgraph, paths.budget
     last = np.where(paths.ends, 0.0 if costs.last is None else costs.last, inf)
     if (costs.terms >= 0).all() and (last >= 0).all():
-        ends = (last < inf).nonzero()[0]
-        back = replace(subgraph, weights=costs.terms).where(costs.terms < inf).transposed()
-        rest = least_costs(back, ends, last.take(ends), budget)
+        paths.spend(2 * ENTRY_WORK * subgraph.size)
+        if costs.last is None and (costs.terms == 1).all():
+            rest = paths.hops_to_ends()
+        else:
+            ends = (last < inf).nonzero()[0]
+            back = replace(subgraph, weights=costs.terms).where(costs.terms < inf).transposed()
+            rest = least_costs(back, ends, last.take(ends), budget)
         entries = np.arange(len(subgraph.targets))
         graph = replace(subgraph, nodes=np.arange(len(last)), relationships=entries)
         return _Estimated(graph, paths.sources, last, rest)
@@ -129,6 +137,7 @@ def _estimated(paths: PathSet, costs: Fold) -> _Estimated:
     moves, finals = states.moves, states.accepting.nonzero()[0]
     last = np.where(states.accepting, last.take(states.positions), inf)
     seeds = zip(finals.tolist(), last.take(finals).tolist(), strict=True)
+    paths.spend(MOVE_WORK * (len(moves.heads) + len(finals)))
     least = propagate_best(moves.reversed(), seeds, "+", costs.terms, budget, greatest=False)
     graph = Subgraph(states.positions, states.offsets(), moves.heads, moves.entries)
     return _Estimated(graph, states.starts, last, np.fmin(np.array(least, dtype=np.float64), inf))

@@ -18,7 +18,8 @@ from typing import NamedTuple
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.traversal.limits import SearchBudget
+from rayft.graph.traversal.formulas import Searched, as_written
+from rayft.graph.traversal.limits import ARRAY_STEP_WORK, ENTRY_WORK
 from rayft.graph.traversal.path_sets import (
     UFUNCS,
     Fold,
@@ -82,13 +83,26 @@ def best_of_walks(
         goals[paths.sources] = True
         measures = [(_turned(fold, paths), wanted) for fold, wanted in measures]
     for search in _searches(paths, subgraph, starts, goals):
+        paths.spend(ARRAY_STEP_WORK + 2 * ENTRY_WORK * subgraph.size)
         hops = least_hops(search.subgraph, search.seeds, paths.budget, search.steps_max)
         positions = (search.goals & (hops < np.inf)).nonzero()[0]
         lengths = hops.take(positions).astype(np.int64) + (search.entries is not None)
-        values = [
-            lengths if fold.is_length else _best(search, fold, wanted, positions, paths.budget)
-            for fold, wanted in measures
-        ]
+        values: list[Numbers] = []
+        for fold, wanted in measures:
+            if fold.is_length:
+                values.append(lengths)
+                continue
+            best, is_known = _best(search, fold, wanted, paths)
+            found = best.take(positions)
+            if not is_known.take(positions).all():
+                found = np.where(is_known.take(positions), found.astype(object), np.array(None))
+            if fold.last is not None:
+                found = _combined(fold.operator, found, fold.last.take(positions))
+            if fold.formula is not None:
+                best = np.where(is_known, best.astype(np.float64), np.nan)
+                searched = _searched(search, starts, fold, best, positions, by_source=by_source)
+                found = as_written(paths, fold, wanted, searched, found)
+            values.append(found)
         yield positions, values
 
 
@@ -97,7 +111,7 @@ def _turned(fold: Fold, paths: PathSet) -> Fold:
     first = fold.neutral(int(paths.ends.sum())) if fold.last is None else fold.last[paths.ends]
     last = np.zeros(len(paths.ends), dtype=fold.first.dtype)
     last[paths.sources] = fold.first
-    return Fold(fold.operator, first, fold.terms, None if fold.is_length else last)
+    return replace(fold, first=first, last=None if fold.is_length else last)
 
 
 def _searches(
@@ -131,9 +145,36 @@ def _searches(
         )
 
 
+def _searched(
+    search: _ExtremeWalkSearch,
+    starts: IntArray,
+    fold: Fold,
+    best: Numbers,
+    outputs: IntArray,
+    *,
+    by_source: bool,
+) -> Searched:
+    """Describe a finished search. Each first step begins at a copy of its start node."""
+    graph, count = search.subgraph, len(search.subgraph.nodes)
+    graph = replace(graph, nodes=np.arange(count))
+    if search.entries is None:
+        return Searched(graph, search.seeds, outputs, best, 0, by_source)
+    copies = np.arange(len(search.seeds))
+    graph = Subgraph(
+        np.append(graph.nodes, starts.take(search.origins)),
+        np.append(graph.offsets, len(graph.targets) + 1 + copies),
+        np.append(graph.targets, search.seeds),
+        np.append(graph.relationships, search.entries),
+    )
+    best = np.append(best, fold.first.take(search.origins).astype(np.float64))
+    steps_max = None if search.steps_max is None else search.steps_max + 1
+    return Searched(graph, count + copies, outputs, best, steps_max, by_source)
+
+
 def _best(
-    search: _ExtremeWalkSearch, fold: Fold, wanted: str, positions: IntArray, budget: SearchBudget
-) -> Numbers:
+    search: _ExtremeWalkSearch, fold: Fold, wanted: str, paths: PathSet
+) -> tuple[Numbers, BoolArray]:
+    """Return each node's best value without ``fold.last``, and a mask of the nodes with one."""
     values, subgraph = fold.first.take(search.origins), search.subgraph
     if search.entries is not None:
         values = _combined(fold.operator, values, fold.terms.take(search.entries))
@@ -143,21 +184,17 @@ def _best(
     is_plain = (fold.operator, wanted, search.steps_max) == ("+", "min", None)
     if is_plain and values.dtype == terms.dtype != object and (values >= 0).all():
         weighted = replace(subgraph, weights=terms.astype(np.float64))
-        costs = least_costs(weighted, seeds, values.astype(np.float64), budget)
+        costs = least_costs(weighted, seeds, values.astype(np.float64), paths.budget)
         is_known = costs < np.inf
         best = np.where(is_known, costs, 0).astype(values.dtype)
     else:
         search = search._replace(subgraph=subgraph, seeds=seeds)
-        best, is_known = _relaxed(search, Fold(fold.operator, values, terms), wanted, budget)
-    best, is_known = best.take(positions), is_known.take(positions)
-    if not is_known.all():
-        best = best.astype(object)
-        best[~is_known] = None
-    return best if fold.last is None else _combined(fold.operator, best, fold.last.take(positions))
+        best, is_known = _relaxed(search, Fold(fold.operator, values, terms), wanted, paths)
+    return best, is_known
 
 
 def _relaxed(
-    search: _ExtremeWalkSearch, fold: Fold, wanted: str, budget: SearchBudget
+    search: _ExtremeWalkSearch, fold: Fold, wanted: str, paths: PathSet
 ) -> tuple[Numbers, BoolArray]:
     """Run Bellman-Ford. Return each node's best value, and a mask of the nodes that have one."""
     subgraph, heads, values, terms = search.subgraph, search.seeds, fold.first, fold.terms
@@ -165,8 +202,10 @@ def _relaxed(
         values, terms = values.astype(object), terms.astype(object)
     best = np.zeros(len(subgraph.nodes), dtype=values.dtype)
     is_known = np.zeros(len(best), dtype=np.bool_)
+    step_work = ENTRY_WORK * (8 if values.dtype == object else 2)
     for steps in count():
-        budget.check()
+        paths.budget.check()
+        paths.spend(2 * ARRAY_STEP_WORK + step_work * len(heads))
         known = best.take(heads)
         gains = ~is_known.take(heads) | (values < known if wanted == "min" else values > known)
         heads, values = heads[gains], values[gains]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any, Literal
 
@@ -17,8 +18,10 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = [
     "EXACT_FLOAT_MAX",
+    "ROUNDING",
     "UFUNCS",
     "Fold",
+    "Formula",
     "MustListError",
     "Numbers",
     "PathSet",
@@ -34,6 +37,10 @@ Unique = Literal["nodes", "nothing", "relationships"]
 UFUNCS: dict[str, np.ufunc] = {"+": np.add, "*": np.multiply, "min": np.minimum, "max": np.maximum}
 # A float represents every integer below this bound exactly.
 EXACT_FLOAT_MAX = 2.0**53
+# One operation on floats errs by at most half of this fraction of its result.
+ROUNDING = 2.0**-52
+# Limits on the effort for ``PathSet.paths_at_least``.
+_COUNTED_SOURCES, _COUNTED_STEPS, _COUNTED_PATHS_MAX = 16, 4_096, 1 << 32
 
 
 class MustListError(Exception):
@@ -51,6 +58,9 @@ class PathSet:
 
     ``unique`` says what a path may not repeat. In an ``undirected`` subgraph, a
     relationship may have an entry at each of its nodes.
+
+    An algorithm reports all work beyond a few vectorized passes over the subgraph to ``spend``, in
+    the units of ``limits.py``. That raises ``MustListError`` if listing turns out to be cheaper.
     """
 
     subgraph: Subgraph
@@ -62,15 +72,64 @@ class PathSet:
     undirected: bool
     budget: SearchBudget
     held: HeldMemory | None = None  # charges the subgraph and working arrays to the budget
+    spend: Callable[[int], None] = lambda work: None
 
     def hops_to_ends(self) -> FloatArray:
         """The distance from each node to the nearest end node; infinite if none is reachable."""
         return least_hops(self.subgraph.transposed(), self.ends.nonzero()[0], self.budget)
 
+    def paths_at_least(self) -> int:
+        """A quick lower bound on the number of paths from the sources, to any node.
+
+        It counts the shortest paths to the nearest nodes. In a graph whose paths are too many to
+        list, even those are usually many.
+        """
+        offsets, targets = self.subgraph.offsets.data, self.subgraph.targets.data
+        steps_left = _COUNTED_STEPS + len(targets) // 16
+        level = dict.fromkeys(self.sources[:_COUNTED_SOURCES].tolist(), 1)
+        seen, total, depth = {*level}, 0, 0
+        while level and depth != self.maximum and total < _COUNTED_PATHS_MAX:
+            following: dict[int, int] = {}
+            for node, count in level.items():
+                if (steps_left := steps_left - 1 - offsets[node + 1] + offsets[node]) < 0:
+                    return total
+                for head in targets[offsets[node] : offsets[node + 1]]:
+                    if head not in seen:
+                        following[head] = following.get(head, 0) + count
+            seen.update(following)
+            level, total, depth = following, total + sum(following.values()), depth + 1
+        return total
+
     def trimmed(self) -> PathSet:
         """Return the same path set without the edges from which no end node is within reach."""
+        if self.ends.take(self.subgraph.targets).all():
+            return self
         hops = self.hops_to_ends().take(self.subgraph.targets)
         return replace(self, subgraph=self.subgraph.where(hops < (self.maximum or np.inf)))
+
+
+@dataclass(frozen=True, slots=True)
+class Formula:
+    """The operations on floats by which a statement computes a ``Fold``, in the statement's order.
+
+    It begins with ``start`` of the path's source, or of its end if ``reverse`` is set. At each step
+    it applies the ``operations``, which have an operand for each edge. Finally it combines the
+    value with ``after`` of the node that it has reached. A null is NaN.
+
+    ``is_required`` says that the exact rounding is needed, however much work it takes.
+    """
+
+    start: FloatArray
+    operations: tuple[tuple[np.ufunc, FloatArray], ...]
+    after: FloatArray | None
+    reverse: bool
+    is_required: bool = False
+
+    def extended(self, values: FloatArray, entries: IntArray) -> FloatArray:
+        """The values of some paths after one more step, along the edges ``entries``."""
+        for operation, operands in self.operations:
+            values = operation(values, operands.take(entries))
+        return values
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,13 +138,15 @@ class Fold:
 
     ``operator`` is a key of ``UFUNCS``. ``first`` has a value for each source of the path set, and
     ``terms`` for each edge. ``last``, if given, has a value for each node, which applies where a
-    path ends. A null makes the result null.
+    path ends. A null makes the result null. ``formula`` is given if the result must be rounded in
+    another way than by these operands.
     """
 
     operator: str
     first: Numbers
     terms: Numbers
     last: Numbers | None = None
+    formula: Formula | None = None
 
     def neutral(self, count: int) -> Numbers:
         """An array of ``count`` copies of the operator's identity element."""

@@ -18,13 +18,23 @@ from rayft.graph.traversal.path_sets import Numbers
 from rayft.graph.traversal.subgraph import NO_IDS
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["COMBINE", "Moves", "Values", "propagate_best", "propagate_products", "propagate_sums"]
+__all__ = [
+    "COMBINE",
+    "MOVE_WORK",
+    "Moves",
+    "Values",
+    "propagate_best",
+    "propagate_products",
+    "propagate_sums",
+]
 
 Values = list[float | None]
 # The states at which paths begin, with their values there.
 _Seeds = Iterable[tuple[int, float]]
 
 COMBINE: dict[str, Callable[[float, float], float]] = {"+": add, "*": mul, "min": min, "max": max}
+# The work of one pass for each move, in the units of ``limits.py``.
+MOVE_WORK = 250
 _MOVES_PER_CHECK = 1 << 15
 _VALUE_BYTES = 48
 # A larger integer becomes a float, because the number of paths in a graph such as a commit history

@@ -17,16 +17,18 @@ from typing import NamedTuple
 import numpy as np
 
 from rayft.graph.traversal.extremes import best_of_walks, detours_never_pay
+from rayft.graph.traversal.formulas import Searched, as_written
 from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet, least_hops
 from rayft.graph.traversal.propagation import (
     COMBINE,
+    MOVE_WORK,
     Moves,
     Values,
     propagate_best,
     propagate_products,
     propagate_sums,
 )
-from rayft.graph.traversal.subgraph import NO_IDS
+from rayft.graph.traversal.subgraph import NO_IDS, Subgraph
 from rayft.graph.traversal.unfolding import StateGraph, unfolded
 from rayft.graph.traversal.waves import propagate_in_waves, waves_of
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
@@ -138,7 +140,7 @@ class _Flow:
         finals = graph.accepting.nonzero()[0]
         self._ends, self._paths, self._by_source = graph.positions.take(finals), paths, by_source
         self._moves, self._waves = graph.moves, waves_of(graph, paths.budget) or []
-        self._inputs, self.outputs = graph.starts, finals
+        self._graph, self._inputs, self.outputs = graph, graph.starts, finals
         if by_source:
             self._moves, self._inputs, self.outputs = graph.moves.reversed(), finals, graph.starts
             self._waves = [wave.reversed() for wave in reversed(self._waves)]
@@ -152,8 +154,32 @@ class _Flow:
 
     def measured(self, fold: Fold, wanted: str) -> tuple[Numbers, BoolArray]:
         """Aggregate ``fold`` for each output state. Return the values and their validity mask."""
-        fold = self._oriented(fold)
-        return self._in_waves(fold, wanted) or _as_arrays(self._exactly(fold, wanted))
+        own = self._oriented(fold)
+        values, has_value = self._in_waves(own, wanted) or _as_arrays(self._exactly(own, wanted))
+        if fold.formula is not None:
+            values = as_written(self._paths, fold, wanted, self._searched(own, wanted), values)
+        return values, has_value
+
+    def _searched(self, fold: Fold, wanted: str) -> Searched:
+        """Find the best value of every state, which shows the paths that are nearly the best."""
+        graph, moves, paths = self._graph, self._graph.moves, self._paths
+        paths.spend(MOVE_WORK * len(moves.heads))
+        best = propagate_best(
+            self._moves,
+            self._seeds(fold),
+            fold.operator,
+            fold.terms,
+            paths.budget,
+            greatest=wanted == "max",
+        )
+        states = Subgraph(graph.positions, graph.offsets(), moves.heads, moves.entries)
+        states = states.transposed() if self._by_source else states
+        values = np.array(best, dtype=np.float64)
+        return Searched(states, self._inputs, self.outputs, values, None, self._by_source)
+
+    def _seeds(self, fold: Fold) -> list[tuple[int, float]]:
+        pairs = zip(self._inputs.tolist(), fold.first.tolist(), strict=True)
+        return [(state, value) for state, value in pairs if value is not None]
 
     def _oriented(self, fold: Fold) -> Fold:
         """Return ``fold`` with ``first`` indexed by input state and ``last`` by output state.
@@ -206,9 +232,8 @@ class _Flow:
             raise MustListError
 
     def _results(self, fold: Fold, wanted: str) -> Values:
-        first, last = fold.first, fold.last
-        pairs = zip(self._inputs.tolist(), first.tolist(), strict=True)
-        seeds = [(state, value) for state, value in pairs if value is not None]
+        self._paths.spend(MOVE_WORK * (len(self._moves.heads) + len(self.outputs)))
+        seeds, last = self._seeds(fold), fold.last
         moves, budget, outputs = self._moves, self._paths.budget, self.outputs.tolist()
         if wanted == "sum" and fold.operator == "+":
             counts, totals = propagate_sums(moves, seeds, fold.terms, budget)
@@ -272,6 +297,7 @@ def counted_steps(paths: PathSet) -> tuple[IntArray, IntArray, IntArray]:
     graph, ones = unfolded(paths), np.ones(len(paths.subgraph.targets), dtype=np.int64)
 
     def counts_from(moves: Moves, states: IntArray) -> Numbers:
+        paths.spend(2 * MOVE_WORK * len(moves.heads))
         found = propagate_products(moves, [(n, 1) for n in states.tolist()], ones, paths.budget)
         return np.array([min(count or 0, 1 << 63) for count in found], dtype=object)
 

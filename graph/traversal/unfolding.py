@@ -18,7 +18,7 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct, numbered, spans
 from rayft.graph.traversal.components import strong_components
-from rayft.graph.traversal.limits import HeldMemory, SearchBudget
+from rayft.graph.traversal.limits import ARRAY_STEP_WORK, HeldMemory, SearchBudget
 from rayft.graph.traversal.path_sets import (
     EXACT_FLOAT_MAX,
     UFUNCS,
@@ -27,7 +27,7 @@ from rayft.graph.traversal.path_sets import (
     PathSet,
     reached_mask,
 )
-from rayft.graph.traversal.propagation import Moves, propagate_best
+from rayft.graph.traversal.propagation import MOVE_WORK, Moves, propagate_best
 from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph, stable_order
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -41,7 +41,9 @@ _COMPONENT_ENTRIES_MAX = 2_048
 # the total after states have been copied for each length.
 _INNER_MOVES_MAX, _MOVES_MAX = 1 << 20, 1 << 24
 _STATE_BYTES, _MOVE_BYTES = 400, 96
-_STATES_PER_CHECK = 2_048
+_STATES_PER_CHECK = 512
+# The work for each state within a component, in the units of ``limits.py``.
+_STATE_WORK = 4_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +107,7 @@ def _without_cycles(paths: PathSet) -> StateGraph:
     graph = _of_nodes(paths)
     if (graph.moves.tails < graph.moves.heads).all():
         return graph
+    paths.spend(MOVE_WORK * paths.subgraph.size)
     components = strong_components(paths.subgraph, paths.budget)
     is_inner = components.take(graph.moves.tails) == components.take(graph.moves.heads)
     if is_inner.any():
@@ -156,6 +159,7 @@ def _inner_states(
     """
     if len(inner.tails) > _INNER_MOVES_MAX:
         raise MustListError
+    paths.spend(4 * MOVE_WORK * len(inner.tails))
     steps = _marked_steps(inner, components, by_node=paths.unique == "nodes")
     count, held, size_bytes = len(components), HeldMemory(paths.budget), 0
     numbers: dict[tuple[int, int], int] = {}  # (node, bit set of used edges or nodes) -> state
@@ -167,6 +171,7 @@ def _inner_states(
             raise MustListError
         if not done % _STATES_PER_CHECK:
             paths.budget.check()
+            paths.spend(_STATE_WORK * min(done, _STATES_PER_CHECK))
             held.add(size_bytes)
             size_bytes = 0
         for entry, head, needed, marked in steps.get(node, ()):
@@ -202,6 +207,7 @@ def _marked_steps(
 
 
 def _longest(graph: StateGraph, paths: PathSet) -> float:
+    paths.spend(MOVE_WORK * len(graph.moves.heads))
     ones = np.ones(len(paths.subgraph.targets), dtype=np.int64)
     seeds = [(start, 0) for start in graph.starts.tolist()]
     lengths = propagate_best(graph.moves, seeds, "+", ones, paths.budget, greatest=True)
@@ -230,6 +236,7 @@ def _by_length(
         if (moves_count := moves_count + int(degrees.sum())) > _MOVES_MAX:
             raise MustListError
         paths.budget.check()
+        paths.spend(2 * ARRAY_STEP_WORK + MOVE_WORK * int(degrees.sum()))
         held.add(_MOVE_BYTES * int(degrees.sum()))
         taken = graph.moves.take(spans(offsets.take(states), degrees))
         tails = np.arange(count - len(states), count).repeat(degrees)
@@ -241,6 +248,8 @@ def _by_length(
             break
         values = [
             UFUNCS[fold.operator](before.repeat(degrees), own.take(taken.entries))
+            if fold.formula is None
+            else fold.formula.extended(before.repeat(degrees), taken.entries)
             for fold, before, own in zip(apart, values, terms, strict=True)
         ]
         firsts, numbers = _merged(taken.heads, values)

@@ -12,14 +12,15 @@ from rayft.graph.cypher.algebra.properties import streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.compiler.patterns import step_value
 from rayft.graph.cypher.operators.base import Operator
-from rayft.graph.cypher.operators.paths.methods.base import CompiledFold, MethodParts, RowTest
+from rayft.graph.cypher.operators.paths.methods.base import MethodParts, RowTest
 from rayft.graph.cypher.operators.paths.methods.best import BestPathsOperator
 from rayft.graph.cypher.operators.paths.methods.cycles import OnCycleOperator
+from rayft.graph.cypher.operators.paths.methods.folds import CompiledFold
 from rayft.graph.cypher.operators.paths.methods.meetings import ROW, CommonEndsOperator
 from rayft.graph.cypher.operators.paths.methods.summary import PathSummaryOperator
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
-from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
 from rayft.graph.cypher.operators.paths.variable import VariableExpandOperator
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.values.vector import Kind
@@ -97,8 +98,20 @@ def _fold(
     first, term, last = (step_value(compiler, value, columns) for value in values)
     assert first is not None and term is not None
     from_zero = fold.at_source in ((s.Literal(0),), (s.Literal(0.0),)) and last is None
-    is_plain_sum = fold.operator == "+" and from_zero and term.uses == {p.EDGE}
-    return CompiledFold(fold.operator, first, term, last, is_plain_sum)
+    is_plain_sum = (
+        fold.operator == "+" and from_zero and term.uses == {p.EDGE} and not fold.operations
+    )
+
+    def of_step(value: s.Expression) -> StepValue:
+        compiled = step_value(compiler, value, columns)
+        assert compiled is not None
+        return compiled
+
+    operations = tuple((how, of_step(operand)) for how, operand in fold.operations)
+    divisions = tuple(map(of_step, fold.divisions))
+    return CompiledFold(
+        fold.operator, first, term, last, is_plain_sum, fold.in_order, operations, divisions
+    )
 
 
 def _combined(operator: str, left: s.Expression, right: s.Expression) -> s.Expression:

@@ -19,8 +19,13 @@ class PathFold:
         term: the value of one step, which may read ``EDGE``, ``FROM`` and ``STEP``.
         at_source: further operands, which may read the node at which the expansion begins.
         at_target: further operands, which may read the node at which it ends.
-        in_order: the statement combines the operands from the source to the target. Any other
-            order may round floats differently.
+        in_order: the statement begins with the operands at the pattern's first node, and then takes
+            the steps from left to right. Unless the expansion is reversed, ``at_target`` comes
+            last. The rounding of floats can be reproduced only for such a fold.
+        operations: the operators (``+``, ``*`` or ``/``) and operands that the statement applies at
+            each step, if they may round differently from one operation with ``term``.
+        divisions: a value for each division at a step, which is a Float if the division's operands
+            apart from the accumulator include one. A division of Integers is no product.
     """
 
     operator: str
@@ -28,6 +33,8 @@ class PathFold:
     at_source: tuple[Expression, ...]
     at_target: tuple[Expression, ...] = ()
     in_order: bool = True
+    operations: tuple[tuple[str, Expression], ...] = ()
+    divisions: tuple[Expression, ...] = ()
 
 
 PATH_LENGTH = PathFold("+", Literal(1), (Literal(0),))
@@ -45,11 +52,15 @@ class Wanted(Enum):
 
 @dataclass(frozen=True, slots=True)
 class PathMeasure:
-    """An output column of a ``PathSummary``: the value ``fold``, aggregated as ``wanted`` says."""
+    """An output column of a ``PathSummary``: the value ``fold``, aggregated as ``wanted`` says.
+
+    ``is_tested`` says that a filter reads the value, so that its last digit can decide on a row.
+    """
 
     name: str
     fold: PathFold
     wanted: Wanted
+    is_tested: bool = False
 
     @property
     def is_total(self) -> bool:

@@ -10,7 +10,8 @@ import math
 import unicodedata
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from functools import cmp_to_key
+from functools import cmp_to_key, reduce
+from operator import add
 from typing import Any
 
 from rayft.graph.cypher.functions.demands import (
@@ -80,7 +81,8 @@ def average(coll: List) -> float | None:
 
 
 def total(coll: List) -> float | None:
-    return float(sum(map(float, coll))) if coll else None
+    # Like APOC, add from left to right. The rounding of ``sum`` changed in Python 3.12.
+    return reduce(add, map(float, coll), 0.0) if coll else None
 
 
 LISTS.function(

@@ -34,6 +34,7 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.paths.histories import Histories
 from rayft.graph.cypher.operators.paths.methods.advice import LISTING_ADVICE
+from rayft.graph.cypher.operators.paths.methods.rival import Progress
 from rayft.graph.cypher.operators.paths.methods.values import TooManyPathsError
 from rayft.graph.cypher.operators.paths.walks import path_pages
 from rayft.graph.cypher.syntax import PathMode
@@ -69,6 +70,9 @@ _NARROW_BLOCKS, _NARROW_TRAILS_MAX, _STEPS_PER_NARROW_BLOCK = 4, 24, 256
 _STRETCH_TRAILS_MIN, _STRETCH_TRAILS_MAX = 32, 8_192
 # The work of one trail in plain Python, in the units of ``traversal/limits.py``.
 _TRAIL_WORK = 1_000
+# A trail in plain Python costs as much as ``_PLAIN_TRAIL_COST`` short trails in a block. A trail in
+# a block costs one more for every ``_STEPS_PER_COST`` relationships, up to the same amount.
+_PLAIN_TRAIL_COST, _STEPS_PER_COST = 4, 12
 
 
 @dataclass(slots=True)
@@ -222,25 +226,38 @@ class TrailsOperator(Operator):
 
         Raises ``TooManyPathsError`` if the work, measured in trails, exceeds ``work_max``.
         """
-        execution.budget.check()
-        ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
-        rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
-        rows = rows[execution.context.root.nodes_alive(ids[rows])]
-        blocks = self._trails(execution, chunk, rows, ids[rows], work_max)
+        blocks = self._trails(execution, chunk, work_max, _LAZY_WORK_MAX)
         advice = execution.budget.advice
         try:
             yield from self._chunks(execution, chunk, blocks)
         finally:
             execution.budget.advice = advice
 
+    def in_stages(self, execution: Execution, chunk: Chunk) -> Progress:
+        """Like ``rows_for``, but yield after each block, with its work and any rows."""
+        advice, whole = execution.budget.advice, execution.limited(0)
+        try:
+            for block in self._trails(execution, chunk, inf, _MANY_TRAILS):
+                if isinstance(block, _Stretch):
+                    work = _PLAIN_TRAIL_COST * len(block.rows)
+                else:
+                    cost = min(1 + block.trail.length // _STEPS_PER_COST, _PLAIN_TRAIL_COST)
+                    work = _BLOCK_WORK + cost * len(block.rows)
+                yield work, [*self._chunks(whole, chunk, iter([block]))]
+        finally:
+            execution.budget.advice = advice
+
     def _trails(
-        self, execution: Execution, chunk: Chunk, rows: IntArray, nodes: IntArray, work_max: float
+        self, execution: Execution, chunk: Chunk, work_max: float, lazy_work_max: int
     ) -> Iterator[TrailBlock | _Stretch]:
-        """Yield the trails from ``nodes`` in blocks, including those below the minimum length."""
+        """Yield the trails of a chunk in blocks, including those below the minimum length."""
+        ids, valid = entity_ids(chunk.columns[self.source], Kind.NODE)
+        rows = np.arange(len(ids)) if valid is None else np.flatnonzero(valid)
+        rows = rows[execution.context.root.nodes_alive(ids[rows])]
         allowed = self.repetitions_max(execution)
         budget, maximum, whole = execution.budget, execution.shorter(allowed), execution.limited(0)
         nothing = Histories.empty(len(rows))
-        first = TrailBlock(rows, nodes, nothing, (nothing,) * len(self.lists))
+        first = TrailBlock(rows, ids[rows], nothing, (nothing,) * len(self.lists))
         stack: list[TrailBlock | Iterator[TrailBlock]] = [iter((first,))]
         work = trails = depth = narrow = 0
         many = _MANY_TRAILS * (1 + len(rows) / _MANY_ROWS)
@@ -279,7 +296,7 @@ class TrailsOperator(Operator):
                 continue
             if maximum is not None and depth >= maximum:
                 execution.cut_off(allowed, depth, chunk, block.rows)
-            elif execution.soon and work < _LAZY_WORK_MAX and depth < _LAZY_DEPTH_MAX:
+            elif execution.soon and work < lazy_work_max and depth < _LAZY_DEPTH_MAX:
                 stack.append(self.following(execution, chunk, block))
             else:
                 place = len(stack)

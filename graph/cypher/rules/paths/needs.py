@@ -98,9 +98,12 @@ def needs_of(uses: PathUses) -> PathNeeds | None:
         items = tuple(_weighted(item, uses.count, item.name in summed) for item in last.aggregates)
         readers[-1] = replace(last, aggregates=items)
         counts = uses.count in free_variables(items)
+    tested = {fold for name, fold in uses.folds.items() if any(not by for _, by in requests[name])}
     return PathNeeds(
         kept=frozenset(requests.keys() - kinds.keys()),
-        measures=tuple(p.PathMeasure(name, *key) for key, name in columns.items()),
+        measures=tuple(
+            p.PathMeasure(name, *key, key[0] in tested) for key, name in columns.items()
+        ),
         count=uses.count if counts else None,
         step_lists=uses.step_lists if uses.unwound else (),
         continued=bool(uses.avoiding),

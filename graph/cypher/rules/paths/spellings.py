@@ -2,17 +2,18 @@
 
 ``length(p)``, ``size(r)`` and ``reduce(n = 0, r IN relationships(p) | n + r.km)`` are folds. So is
 a ``reduce`` over the nodes, over a group variable or over a comprehension of those, which adds,
-multiplies, or keeps the least or the greatest value.
+multiplies, or keeps the least or the greatest value (``updates.py``).
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
-from typing import NamedTuple
+from functools import partial
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random
+from rayft.graph.cypher.rules.paths.updates import NEUTRAL, Update, single_update, update_of
 from rayft.graph.cypher.syntax.trees import substitute
 from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
 
@@ -20,7 +21,6 @@ __all__ = ["ELEMENT", "PathList", "PathScope"]
 
 ELEMENT = s.Variable(f"{p.HIDDEN}element")
 _ZERO, _ONE = s.Literal(0), s.Literal(1)
-_NEUTRAL = {"+": _ZERO, "*": _ONE, "min": s.Literal(float("inf")), "max": s.Literal(-float("inf"))}
 _EXTREMES = {"apoc.coll.max": "max", "apoc.coll.min": "min", "coll.max": "max", "coll.min": "min"}
 
 
@@ -36,14 +36,6 @@ class PathList:
     has_first: bool = False
     value: s.Expression = ELEMENT
     test: s.Expression | None = None
-
-
-class _AccumulatorUpdate(NamedTuple):
-    """The operation that the body of a ``reduce`` applies to its accumulator."""
-
-    operator: str
-    operand: s.Expression
-    in_order: bool = True
 
 
 @dataclass(slots=True)
@@ -97,8 +89,7 @@ class PathScope:
                 return self._of_call(name, listed)
             case s.Reduce(total, initial, name, source, body) if listed := self.list_of(source):
                 body = substitute(body, {s.Variable(name): listed.value})
-                update = _update_of(body, s.Variable(total))
-                update = update or _scaled_product(body, s.Variable(total), initial)
+                update = update_of(body, s.Variable(total))
                 return self._fold(listed, initial, update) if update else None
             case s.Binary("+" | "*" as operator, left, right):
                 for whole, operand in ((left, right), (right, left)):
@@ -135,57 +126,64 @@ class PathScope:
         if listed is None or listed.test is None:
             return None
         met = s.Case(None, ((listed.test, _ONE),), _ZERO)
-        return self._fold(replace(listed, test=None), _ZERO, _AccumulatorUpdate("max", met))
+        return self._fold(replace(listed, test=None), _ZERO, single_update("max", met))
 
     def _of_call(self, name: str, listed: PathList) -> p.PathFold | None:
         if name == "size":
             subject = listed.value.subject if isinstance(listed.value, s.Property) else listed.value
             return (
-                self._fold(listed, _ZERO, _AccumulatorUpdate("+", _ONE))
-                if subject == ELEMENT
-                else None
+                self._fold(listed, _ZERO, single_update("+", _ONE)) if subject == ELEMENT else None
             )
         if listed.test is not None or not (self.expansion.minimum or listed.has_first):
             return None  # the list may be empty, for which the functions below give null
         if name == "apoc.coll.sum":
             # Apply the function to each element, so that it still refuses invalid ones.
             number = s.FunctionCall(name, (s.ListLiteral((listed.value,)),))
-            return self._fold(
-                listed, s.Literal(0.0), _AccumulatorUpdate("+", number, in_order=False)
-            )
+            return self._fold(listed, s.Literal(0.0), single_update("+", number))
         if operator := _EXTREMES.get(name):
-            return self._fold(
-                listed, _NEUTRAL[operator], _AccumulatorUpdate(operator, listed.value)
-            )
+            return self._fold(listed, NEUTRAL[operator], single_update(operator, listed.value))
         return None
 
-    def _fold(
-        self, listed: PathList, initial: s.Expression, update: _AccumulatorUpdate
-    ) -> p.PathFold | None:
-        step, (operator, operand, in_order) = self.expansion, update
+    def _fold(self, listed: PathList, initial: s.Expression, update: Update) -> p.PathFold | None:
+        step, operator = self.expansion, update.operator
         if listed.test is not None:
-            operand = s.Case(None, ((listed.test, operand),), _NEUTRAL[operator])
-        if not self._is_known((initial, operand)) or not _may_be_number(initial):
+            update = update.only_if(listed.test)
+        if not self._is_known((initial, update.term)) or not _may_be_number(initial):
             return None
-        if step.target in free_variables(operand) and not step.into:
+        if step.target in free_variables(update.term) and not step.into:
             return None
-        term = substitute(operand, {ELEMENT: s.Variable(listed.column)})
         operands = [initial]
         if listed.has_first:
             first = s.Variable(step.target if step.reverse else step.source)
-            operands.append(substitute(operand, {ELEMENT: first}))
+            operands.append(substitute(update.term, {ELEMENT: first}))
+            if update.operations is not None and not update.is_single:
+                for how, operand in update.operations:
+                    initial = s.Binary(how, initial, substitute(operand, {ELEMENT: first}))
+                operands = [initial]
+            elif update.divisions:
+                return None
         late = tuple(each for each in operands if step.target in free_variables(each))
         early = tuple(each for each in operands if each not in late)
-        fold = p.PathFold(operator, term, early or (_NEUTRAL[operator],), late)
-        is_exact = fold == p.PATH_LENGTH or (in_order and not late and not step.reverse)
-        return replace(fold, in_order=is_exact)
+        at_step = partial(substitute, mapping={ELEMENT: s.Variable(listed.column)})
+        operations = () if update.is_single else update.operations or ()
+        return p.PathFold(
+            operator,
+            at_step(update.term),
+            early or (NEUTRAL[operator],),
+            late,
+            in_order=update.operations is not None and (step.reverse or not late),
+            operations=tuple((how, at_step(operand)) for how, operand in operations),
+            divisions=tuple(map(at_step, update.divisions)),
+        )
 
     def _with_target(
         self, fold: p.PathFold | None, operator: str, operand: s.Expression
     ) -> p.PathFold | None:
         if fold is None or fold.operator != operator or fold.at_target:
             return None
-        return replace(fold, at_target=(operand,)) if self._is_known((operand,)) else None
+        in_order = fold.in_order and not self.expansion.reverse
+        found = replace(fold, at_target=(operand,), in_order=in_order)
+        return found if self._is_known((operand,)) else None
 
     def _is_known(self, values: tuple[s.Expression | None, ...]) -> bool:
         """Whether these expressions of a later step can already be evaluated in the expansion."""
@@ -200,67 +198,10 @@ class PathScope:
 def _with_penalty(fold: p.PathFold | None, penalty: s.Literal) -> p.PathFold | None:
     if fold is None or fold.operator != "+":
         return None
-    return replace(fold, term=s.Binary("+", fold.term, penalty), in_order=False)
+    return replace(fold, term=s.Binary("+", fold.term, penalty), in_order=False, operations=())
 
 
 def _may_be_number(value: s.Expression) -> bool:
     if isinstance(value, s.Literal):
         return type(value.value) in (int, float)
     return not isinstance(value, (s.ListLiteral, s.MapLiteral))
-
-
-def _update_of(body: s.Expression, total: s.Variable) -> _AccumulatorUpdate | None:
-    """Split a ``reduce`` body such as ``total + r.km`` into its operator and its operand.
-
-    Returns None if the body has no such form, or if the operand also reads the accumulator.
-    """
-    match body:
-        case s.Binary("-", left, right):
-            return _update_of(s.Binary("+", left, s.Unary("-", right)), total)
-        case s.Binary("+" | "*" as operator, left, right):
-            own, other = (left, right) if total.name in free_variables(left) else (right, left)
-            if total.name in free_variables(other):
-                return None
-            if own == total:
-                return _AccumulatorUpdate(operator, other)
-            if (inner := _update_of(own, total)) and inner.operator == operator:
-                return _AccumulatorUpdate(
-                    operator, s.Binary(operator, inner.operand, other), in_order=False
-                )
-        case s.Case(None, ((test, then),), s.Expression() as otherwise):
-            if total in (then, otherwise):
-                return _conditional_update(test, then, otherwise, total)
-    return None
-
-
-def _scaled_product(
-    body: s.Expression, total: s.Variable, initial: s.Expression
-) -> _AccumulatorUpdate | None:
-    """Recognize a body like ``share * r.percent / 100`` as a product, if it divides floats."""
-    match body:
-        case s.Binary("/", product, s.Literal(divisor)) if type(divisor) in (int, float):
-            begins_as_float = isinstance(initial, s.Literal) and type(initial.value) is float
-            inner = _update_of(product, total)
-            if inner and inner.operator == "*" and (begins_as_float or type(divisor) is float):
-                factor = s.Binary("/", inner.operand, s.Literal(float(divisor)))
-                return _AccumulatorUpdate("*", factor, in_order=False)
-    return None
-
-
-def _conditional_update(
-    test: s.Expression, then: s.Expression, otherwise: s.Expression, total: s.Variable
-) -> _AccumulatorUpdate | None:
-    """Recognize a CASE that either keeps or updates the accumulator, such as a running minimum."""
-    changed = otherwise if then == total else then
-    if total.name not in free_variables(test):
-        if (update := _update_of(changed, total)) is None:
-            return None
-        results = update.operand, _NEUTRAL[update.operator]
-        first, second = results[::-1] if then == total else results
-        return update._replace(operand=s.Case(None, ((test, first),), second))
-    match test:
-        case s.Binary("<" | "<=" | ">" | ">=" as operator, left, right):
-            if {left, right} == {total, changed} and total.name not in free_variables(changed):
-                keeps_least = operator.startswith("<") == (then == left)
-                return _AccumulatorUpdate("min" if keeps_least else "max", changed)
-    return None

@@ -193,7 +193,7 @@ class PathUses:
                     return s.Literal(negated)
                 return s.IsNull(self._column(p.PATH_LENGTH, value), negated)
         if (fold := scope.fold_of(value)) is not None:
-            if replace(fold, in_order=True) == _NODE_COUNT:
+            if fold == _NODE_COUNT:
                 return s.Binary("+", self._column(p.PATH_LENGTH, value), _ONE)
             return self._column(fold, value)
         return value if bound_variables(value) else rebuild(value, self._measured)

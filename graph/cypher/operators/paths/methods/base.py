@@ -4,9 +4,9 @@ A *method* is an algorithm that computes a result over many paths without enumer
 *Listing* is the ordinary expansion, which does enumerate them.
 
 The input rows are divided into *groups*, each of which takes one pass over the part of the graph
-that it reaches. A group's paths are listed instead if they turn out to be few, if the method does
-not apply, or if the method meets an error. So only the listing raises errors, and only for paths
-that match.
+that it reaches. A group's paths are listed instead if that turns out to be cheaper (``rival.py``),
+if the method does not apply, or if the method meets an error. So only the listing raises errors,
+and only for paths that match.
 """
 
 from __future__ import annotations
@@ -21,8 +21,11 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators.apply import exists
 from rayft.graph.cypher.operators.base import Execution, Operator, pick, slices
 from rayft.graph.cypher.operators.deferred_errors import has_deferred_error
+from rayft.graph.cypher.operators.paths.methods.corridor import Goal
+from rayft.graph.cypher.operators.paths.methods.folds import CompiledFold, evaluated
 from rayft.graph.cypher.operators.paths.methods.inputs import gathered, rows_with_nodes
 from rayft.graph.cypher.operators.paths.methods.nearby import Surroundings, surroundings
+from rayft.graph.cypher.operators.paths.methods.rival import Progress, Rival
 from rayft.graph.cypher.operators.paths.methods.values import (
     ENTRY_BYTES,
     Attempt,
@@ -31,7 +34,6 @@ from rayft.graph.cypher.operators.paths.methods.values import (
 )
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
-from rayft.graph.cypher.operators.paths.steps import StepValue
 from rayft.graph.cypher.operators.paths.variable import VariableExpandOperator
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.syntax import Direction, PathMode
@@ -39,7 +41,6 @@ from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.traversal.breadth import reached_subgraph
 from rayft.graph.traversal.limits import HeldMemory
 from rayft.graph.traversal.path_sets import (
-    EXACT_FLOAT_MAX,
     Fold,
     MustListError,
     PathSet,
@@ -49,7 +50,7 @@ from rayft.graph.traversal.subgraph import Subgraph
 from rayft.graph.traversal.ties import shortest_subgraph
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["MANY_PATHS", "CompiledFold", "MethodParts", "PathMethodOperator", "RowTest"]
+__all__ = ["MANY_PATHS", "MethodParts", "PathMethodOperator", "RowTest"]
 
 # Enumerating this number of paths takes as long as one pass over the graph for a small group.
 _FEW_PATHS = 1 << 13
@@ -66,7 +67,7 @@ _UNIQUE: dict[PathMode | None, Unique] = {PathMode.ACYCLIC: "nodes", PathMode.WA
 
 # Computes the output for a group of rows. Any error is raised by the call itself, and none while
 # its result is iterated.
-Method = Callable[[Execution, Chunk], Iterable[Chunk]]
+Method = Callable[[Execution, Chunk, Rival], Iterable[Chunk]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,21 +82,6 @@ class RowTest:
         pages = slices(chunk, execution.chunk_rows)
         masks = [exists(execution, self.operator, self.row, page, self.ordered) for page in pages]
         return np.concatenate([np.zeros(0, dtype=np.bool_), *masks])
-
-
-@dataclass(frozen=True, slots=True)
-class CompiledFold:
-    """A compiled ``plan.PathFold``: a sum, product, minimum or maximum along a path.
-
-    ``term`` is the value of a step. ``first`` and ``last`` are the values at the two end nodes,
-    which they read from the column ``STEP``.
-    """
-
-    operator: str
-    first: StepValue
-    term: StepValue
-    last: StepValue | None
-    is_plain_sum: bool  # whether it is a sum from 0 whose terms read only the relationship
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,6 +115,11 @@ class PathMethodOperator(Operator):
     def row_cost(self) -> int:
         """The cost of one enumerated path for later operators, relative to enumerating it."""
         return 1
+
+    @property
+    def few_paths(self) -> int:
+        """The number of paths that are enumerated first, because they may satisfy a LIMIT."""
+        return min(_FEW_PATHS // self.row_cost, MANY_PATHS)
 
     def completed(self, listed: Chunk) -> Chunk:
         """Add this operator's own output columns to rows of enumerated paths."""
@@ -187,9 +178,22 @@ class PathMethodOperator(Operator):
         return self.listed_if_few(execution, sample, 3 * _FOREST_PATHS * _SAMPLED_ROWS) is not None
 
     def _by_method(self, execution: Execution, group: Chunk, method: Method) -> Iterable[Chunk]:
+        listing = self.parts.listing
+
+        def from_start() -> Iterator[Chunk]:
+            return listing.stream(replace(execution, argument=group))
+
+        progress: Progress | None = None  # a search for each row never beats their shared pass
+        if isinstance(listing, VariableExpandOperator):
+            progress = listing.in_stages(execution, group)
+        elif isinstance(listing, ShortestPathOperator):
+            progress = ((rows.length, [rows]) for rows in from_start())
+        rival = Rival(execution.budget, progress, from_start, self.row_cost)
         with Attempt(execution.budget):
-            return method(execution, group)
-        return self.listed(execution, group)
+            found = method(execution, group, rival)
+            rival.give_up()
+            return found
+        return self._matches(execution, rival.rows())
 
     def listed(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
         """Compute the output for a chunk by enumerating its paths with the ordinary expansion."""
@@ -219,9 +223,8 @@ class PathMethodOperator(Operator):
         listing = self.parts.listing
         if not isinstance(listing, VariableExpandOperator):
             return False
-        paths_max = min(_FEW_PATHS // self.row_cost, MANY_PATHS)
         try:
-            yield from self._matches(execution, listing.rows_for(execution, chunk, paths_max))
+            yield from self._matches(execution, listing.rows_for(execution, chunk, self.few_paths))
         except TooManyPathsError:
             return False
         return True
@@ -237,6 +240,7 @@ class PathMethodOperator(Operator):
         self,
         execution: Execution,
         group: Chunk,
+        rival: Rival,
         sources: IntArray,
         within: Subgraph | int | None = None,
     ) -> PathSet:
@@ -282,17 +286,11 @@ class PathMethodOperator(Operator):
             raise MustListError
         unique = _UNIQUE.get(step.mode, "relationships")
         undirected = step.direction is Direction.BOTH and not step.only_shortest
-        return PathSet(
-            subgraph,
-            starts,
-            ends,
-            steps.minimum,
-            maximum,
-            unique,
-            undirected,
-            execution.budget,
-            held,
+        paths = PathSet(
+            subgraph, starts, ends, steps.minimum, maximum, unique, undirected, execution.budget
         )
+        rival.read(len(subgraph.targets), _counter(paths, goal, group))
+        return replace(paths, held=held, spend=rival.spend)
 
     def surroundings(self, execution: Execution, group: Chunk) -> Surroundings | None:
         """Prepare a search by cost from a single row's source.
@@ -321,27 +319,16 @@ class PathMethodOperator(Operator):
         return None if around is None else around.route(target)
 
     def fold_of(self, execution: Execution, group: Chunk, paths: PathSet, at: int) -> Fold:
-        """Evaluate the operands of fold number ``at`` for all steps of the subgraph.
+        """Evaluate fold number ``at`` for all steps of the subgraph (``folds.py``)."""
+        row, reverse = RowContext(execution, group), self.parts.expansion.reverse
+        return evaluated(self.parts.folds[at], row, paths, reverse=reverse)
 
-        Raises ``MustListError`` for values that could give another result than enumerating the
-        paths, such as huge numbers.
-        """
-        compiled, subgraph, row = self.parts.folds[at], paths.subgraph, RowContext(execution, group)
-        terms = row.of_steps(compiled.term, subgraph, reverse=self.parts.expansion.reverse)
-        first, last = row.of_nodes(compiled.first, subgraph.nodes.take(paths.sources)), None
-        if compiled.last is not None:
-            values = row.of_nodes(compiled.last, subgraph.nodes[paths.ends])
-            last = np.ones(len(paths.ends), dtype=values.dtype)
-            last[paths.ends] = values
-        fold = Fold(compiled.operator, first, terms, last)
-        if fold.operator in ("max", "min"):
-            # Unlike a sum, a running minimum or maximum need not become null after a null operand.
-            if fold.has_nulls:
-                raise MustListError
-            return fold
-        # Below this bound no sum overflows, and floats hold a sum of integers exactly.
-        uses = max(paths.maximum or 1, 1) if paths.unique == "nothing" else 1
-        magnitude = sum([np.nansum(np.abs(each.astype(np.float64))) for each in fold.operands])
-        if uses * magnitude >= EXACT_FLOAT_MAX:
-            raise MustListError
-        return fold
+
+def _counter(paths: PathSet, goal: Goal | None, group: Chunk) -> Callable[[], int] | None:
+    """Return a function that gives a lower bound on the trails that a listing follows."""
+    if goal is None:
+        return paths.paths_at_least
+    # A listing with a goal drops the trails that cannot reach it.
+    if goal.cost_limit is not None or paths.maximum is not None or group.length > 1:
+        return None
+    return lambda: paths.trimmed().paths_at_least()

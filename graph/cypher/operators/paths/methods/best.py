@@ -1,7 +1,7 @@
 """The operator of ``plan.BestPaths``: generates paths best first until enough pass the filter.
 
 The Sort operator above recomputes each cost by the query's own expression, which may round floats
-differently. So a few more paths are output if their costs are nearly equal to the last one.
+differently. So more paths are output if their costs are nearly equal to the last one.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators.base import Execution, pick, slices
 from rayft.graph.cypher.operators.paths.methods.base import MethodParts, PathMethodOperator, RowTest
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of, rows_with_nodes
+from rayft.graph.cypher.operators.paths.methods.rival import Rival
 from rayft.graph.cypher.operators.paths.methods.values import Attempt
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.traversal.best_first import CheapestFirst, RankedPath
@@ -29,9 +30,10 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["BestPathsOperator"]
 
-# Two costs may differ by the fraction ``_ROUNDING`` through rounding alone. Up to
-# ``_NEAR_TIES_MAX`` extra paths are output whose costs are that close to the last wanted path's.
-_ROUNDING, _NEAR_TIES_MAX = 1e-12, 64
+# Two costs may differ by the fraction ``_ROUNDING`` through rounding alone. The paths whose costs
+# are that close to the last wanted path's are output, too. A grid can have billions of them, so
+# they end after ``_NEAR_TIES_STEPS_MAX`` steps, but not before ``_NEAR_TIES_MIN`` paths.
+_ROUNDING, _NEAR_TIES_STEPS_MAX, _NEAR_TIES_MIN = 1e-12, 1 << 14, 64
 # The hop limits of the first searches for shortest paths. Only if these find too few paths is the
 # whole reachable subgraph read.
 _LENGTHS = (2, 8, 64)
@@ -39,9 +41,6 @@ _LENGTHS = (2, 8, 64)
 # multiples of the mean weight. That mean is estimated from ``_SAMPLED_WEIGHTS`` weights.
 _RADII, _SAMPLED_WEIGHTS = (8, 32), 64
 _BATCH_PATHS_MAX = 1_024
-# For a LIMIT of at least ``_LARGE_PAGE`` without an order, a listing is tried first. It may follow
-# ``_LISTED_PER_RANKED`` paths for each wanted one, because ranking a path costs much more.
-_LARGE_PAGE, _LISTED_PER_RANKED = 1_024, 16
 
 
 class _Wanted(NamedTuple):
@@ -76,16 +75,9 @@ class BestPathsOperator(PathMethodOperator):
         if self.plan.partner is not None:
             chunk = rows_with_nodes(execution, chunk, [self.plan.partner[0].name])
             return self.by_groups(execution, chunk, np.arange(chunk.length), self._best_of_pairs)
-        # Choose the algorithm by LIMIT alone, ignoring SKIP, so that all pages of the same size
-        # normally see the paths in the same order.
-        size = None if self.page_size is None else self.page_size.value(execution.context)
-        if type(size) is int and size >= _LARGE_PAGE:
-            listed = self.listed_if_few(execution, chunk, _LISTED_PER_RANKED * size)
-            if listed is not None:
-                return listed
         step = self.parts.expansion
         names = [*self.parts.context, *execution.carried, *([step.target] if step.into else [])]
-        return self.by_groups(execution, chunk, groups_of(chunk, names), self._best)
+        return self.by_groups(execution, chunk, groups_of(chunk, names), self._answer)
 
     def _wanted(self, execution: Execution) -> int:
         count = self.count.value(execution.context)
@@ -93,15 +85,16 @@ class BestPathsOperator(PathMethodOperator):
             raise MustListError
         return max(count, 1)
 
-    def _best_of_pairs(self, execution: Execution, row: Chunk) -> Iterable[Chunk]:
+    def _best_of_pairs(self, execution: Execution, row: Chunk, rival: Rival) -> Iterable[Chunk]:
         """Find the shortest pairs of paths that meet at a node; output each pair's first path."""
+        rival.give_up()  # each listed path would need an expansion of its own from the partner
         assert self.plan.partner is not None
         step, count = self.parts.expansion, self._wanted(execution)
         partner, minimum = self.plan.partner
         sources, partners = (row.columns[name].data for name in (step.source, partner.name))
         network = self.parts.listing.steps.network(execution, row, 0)
         for hops in (*_LENGTHS, None):
-            paths = self.path_set(execution, row, sources, hops)
+            paths = self.path_set(execution, row, rival, sources, hops)
             other = reached_subgraph(network, partners, hops)
             pairs = MeetingPaths(paths, other, other.position(partners.item()), minimum)
             wanted = _Wanted(count, hops or inf, self.plan.ties)
@@ -110,12 +103,28 @@ class BestPathsOperator(PathMethodOperator):
                 break
         return slices(self._rows(row, paths, pairs.first_paths(best)), execution.chunk_rows)
 
-    def _best(self, execution: Execution, group: Chunk) -> Iterable[Chunk]:
-        count, sources = self._wanted(execution), group.columns[self.parts.expansion.source].data
+    def _answer(self, execution: Execution, group: Chunk, rival: Rival) -> Iterable[Chunk]:
+        count = self._wanted(execution)
+        size = None if self.page_size is None else self.page_size.value(execution.context)
+        if type(size) is int:
+            # Without an order, any paths will do. The two ways compete for the first page only, so
+            # that all pages of the same size normally see the paths in the same order.
+            rival.rows_wanted = size = max(size, 1)
+            rival.advance(self.few_paths)
+            first_page = self._best(execution, group, rival, size)
+            if count == size:
+                return first_page
+            rival.give_up()
+        return self._best(execution, group, rival, count)
+
+    def _best(
+        self, execution: Execution, group: Chunk, rival: Rival, count: int
+    ) -> Iterable[Chunk]:
+        sources = group.columns[self.parts.expansion.source].data
         stages = [(None, inf)] if self.plan.descending else self._stages(execution, group, count)
         for within, cost_max in stages:
-            paths = self.path_set(execution, group, sources, within)
-            paths = paths.trimmed() if self.plan.descending and not paths.ends.all() else paths
+            paths = self.path_set(execution, group, rival, sources, within)
+            paths = paths.trimmed() if self.plan.descending else paths
             fold = self.fold_of(execution, group, paths, 0)
             ties = self.plan.ties
             if self.plan.second is not None:
@@ -177,11 +186,32 @@ class BestPathsOperator(PathMethodOperator):
                 refused += int((~passed).sum())
                 batch = [batch[at] for at in passed.nonzero()[0]]
             best += batch
-        is_exact, last = fold.operator == "+" and not fold.has_fractions, best[count - 1].cost
-        if ties or not is_exact:
-            order.ceiling = last if is_exact else last + _ROUNDING * (1 + abs(last))
-            best += islice(ranked, None if ties else _NEAR_TIES_MAX)
+        last, margin = best[count - 1], self._margin(fold, best[count - 1].cost)
+        order.ceiling = last.cost + margin
+        if ties:
+            best += ranked
+        elif margin and not self._has_equal_steps(fold):
+            best += islice(
+                ranked, max(_NEAR_TIES_STEPS_MAX // (len(last.entries) + 1), _NEAR_TIES_MIN)
+            )
         return best
+
+    def _margin(self, fold: Fold, cost: float) -> float:
+        """By how much rounding alone can make a path's cost exceed ``cost``."""
+        if fold.operator == "*":
+            return _ROUNDING * (1 + abs(cost))  # the cost is a logarithm
+        if not fold.has_fractions and (
+            fold.terms.dtype == np.int64 or not self.plan.fold.operations
+        ):
+            return 0.0
+        operands = np.concatenate(fold.operands).astype(np.float64)
+        may_cancel = (operands < 0).any() or self.plan.fold.operations
+        return _ROUNDING * (abs(cost) + float(np.nanmax(np.abs(operands)) if may_cancel else 0))
+
+    def _has_equal_steps(self, fold: Fold) -> bool:
+        """Whether all steps cost the same, so that equally good paths are rounded alike."""
+        is_uniform = all((each == each[:1]).all() for each in (fold.first, fold.terms))
+        return is_uniform and fold.last is None and not self.plan.fold.operations
 
     def _rows(self, group: Chunk, paths: PathSet, found: list[RankedPath]) -> Chunk:
         step, subgraph = self.parts.expansion, paths.subgraph

@@ -10,6 +10,7 @@ Rows can share a pass in three ways, and the operator takes the one with the few
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
 from itertools import chain
@@ -23,7 +24,10 @@ from rayft.graph.cypher.operators.paths.methods.base import (
     MethodParts,
     PathMethodOperator,
 )
+from rayft.graph.cypher.operators.paths.methods.folds import formula_of, may_round
 from rayft.graph.cypher.operators.paths.methods.inputs import groups_of
+from rayft.graph.cypher.operators.paths.methods.rival import Rival
+from rayft.graph.cypher.operators.paths.methods.values import RowContext
 from rayft.graph.cypher.syntax import Direction, PathMode
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.traversal.path_sets import Fold, MustListError, Numbers, PathSet, least_hops
@@ -131,26 +135,24 @@ class PathSummaryOperator(PathMethodOperator):
         sources = group.columns[self.parts.expansion.source].data
         return sources if way is _Sharing.POOLED and self._counts_paths else distinct(sources)
 
-    def _summarised(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
+    def _summarised(
+        self, execution: Execution, group: Chunk, rival: Rival, way: _Sharing
+    ) -> Iterable[Chunk]:
         plan, near = self.plan, list[Chunk]()
         if way is _Sharing.BACKWARDS and not plan.added and group.length < _NEAR_ROWS_MAX:
-            near, group = self._decided_nearby(execution, group)
+            near, group = self._decided_nearby(execution, group, rival)
             if not group.length:
                 return near
         is_least = [each.wanted for each in plan.measures] == [p.Wanted.LEAST] and not plan.count
         route = self.cheapest_route(execution, group) if is_least else None
-        paths = self.path_set(execution, group, self._sources(group, way), route)
+        paths = self.path_set(execution, group, rival, self._sources(group, way), route)
         if plan.added and not route and _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
         folds = [self.fold_of(execution, group, paths, at) for at in range(len(plan.measures))]
-        pairs = zip(plan.measures, folds, strict=True)
-        if inexact := [each for each, fold in pairs if _may_round_otherwise(each, fold, way)]:
-            # List the paths if possible, so that floats round as in the query. Sums over paths get
-            # a lower limit, since the order of their additions is undefined anyway.
-            paths_max = _EXACT_TOTAL_PATHS if all(each.is_total for each in inexact) else MANY_PATHS
-            listed = self.listed_if_few(execution, group, paths_max)
-            if listed is not None:
-                return listed
+        if (listed := self._listed_for_rounding(execution, group, folds, way)) is not None:
+            return listed
+        row = RowContext(execution, group)
+        folds = [self._with_formula(row, paths, at, fold, way) for at, fold in enumerate(folds)]
         measures = [*zip(folds, map(_wanted, plan.measures, folds), strict=True)]
         request = SummaryRequest(
             measures, bool(plan.count), plan.continued, way is _Sharing.BACKWARDS
@@ -162,10 +164,62 @@ class PathSummaryOperator(PathMethodOperator):
                 return listed
         return chain(near, *[self._rows(execution, group, way, paths, each) for each in summaries])
 
-    def _decided_nearby(self, execution: Execution, group: Chunk) -> tuple[list[Chunk], Chunk]:
+    def _rounds_as_written(self, planned: p.PathFold, fold: Fold, way: _Sharing) -> bool:
+        """Whether a pass gives each path the value that the statement would compute."""
+        if planned.operations or not planned.in_order:
+            return False
+        if not may_round(fold):
+            return True
+        if way is _Sharing.BACKWARDS:
+            return False
+        is_uniform = fold.last is None and bool((fold.terms == fold.terms[:1]).all())
+        return is_uniform or not self.parts.expansion.reverse
+
+    def _decides_rows(self, measure: p.PathMeasure) -> bool:
+        """Whether the last digit of a measure can add or drop a row."""
+        is_limited = self.parts.expansion.cost_limit is not None
+        return measure.is_tested or measure.wanted is p.Wanted.EACH or is_limited
+
+    def _listed_for_rounding(
+        self, execution: Execution, group: Chunk, folds: list[Fold], way: _Sharing
+    ) -> Iterator[Chunk] | None:
+        """List the paths if a summary cannot round floats as the statement does, and they are few.
+
+        Raises ``MustListError`` if the rounding can add or drop a row.
+        """
+        paths_max = 0
+        for measure, fold in zip(self.plan.measures, folds, strict=True):
+            if not may_round(fold) or self._rounds_as_written(measure.fold, fold, way):
+                continue
+            if measure.is_total:  # the order in which the paths add up is undefined anyway
+                paths_max = max(paths_max, _EXACT_TOTAL_PATHS)
+            elif not measure.fold.in_order:
+                if self._decides_rows(measure):
+                    raise MustListError
+                paths_max = MANY_PATHS
+        return self.listed_if_few(execution, group, paths_max) if paths_max else None
+
+    def _with_formula(
+        self, row: RowContext, paths: PathSet, at: int, fold: Fold, way: _Sharing
+    ) -> Fold:
+        """Give a fold the statement's formula, if a pass alone would round it otherwise."""
+        measure, reverse = self.plan.measures[at], self.parts.expansion.reverse
+        if measure.is_total or not measure.fold.in_order:
+            return fold
+        if self._rounds_as_written(measure.fold, fold, way):
+            return fold
+        if (formula := formula_of(self.parts.folds[at], fold, row, paths, reverse=reverse)) is None:
+            return fold
+        if reverse and measure.wanted is p.Wanted.EACH:
+            raise MustListError  # a path's value is unknown until its far end is reached
+        return replace(fold, formula=replace(formula, is_required=self._decides_rows(measure)))
+
+    def _decided_nearby(
+        self, execution: Execution, group: Chunk, rival: Rival
+    ) -> tuple[list[Chunk], Chunk]:
         """Search up to ``_NEAR_HOPS`` hops. Return the output, and the rows without a match."""
         way, sources = _Sharing.BACKWARDS, group.columns[self.parts.expansion.source].data
-        paths = self.path_set(execution, group, distinct(sources), _NEAR_HOPS)
+        paths = self.path_set(execution, group, rival, distinct(sources), _NEAR_HOPS)
         found, is_open = list[Chunk](), np.ones(group.length, dtype=np.bool_)
         for summary in summarise(paths, SummaryRequest((), False, False, True)):
             found += self._rows(execution, group, way, paths, summary)
@@ -217,13 +271,15 @@ class PathSummaryOperator(PathMethodOperator):
             return found
         return pick(found, distances.argsort(kind="stable"), {})
 
-    def _steps(self, execution: Execution, group: Chunk, way: _Sharing) -> Iterable[Chunk]:
+    def _steps(
+        self, execution: Execution, group: Chunk, rival: Rival, way: _Sharing
+    ) -> Iterable[Chunk]:
         """Output one row for each step that lies on a path, instead of one for each path.
 
         A row may also hold only the source node of a path.
         """
         plan, step = self.plan, self.parts.expansion
-        paths = self.path_set(execution, group, self._sources(group, way))
+        paths = self.path_set(execution, group, rival, self._sources(group, way))
         if _NODES_PER_END * paths.ends.sum() < len(paths.ends):
             paths = paths.trimmed()
         subgraph, columns = paths.subgraph, dict[str, Vector]()
@@ -293,15 +349,12 @@ def _wanted(measure: p.PathMeasure, fold: Fold) -> str:
     return "sum"
 
 
-def _may_round_otherwise(measure: p.PathMeasure, fold: Fold, way: _Sharing) -> bool:
-    """Whether a summary may round a path's value differently than the query's expression would."""
-    if fold.operator in ("max", "min"):
-        return False  # comparisons are exact
-    return (way is _Sharing.BACKWARDS or not measure.fold.in_order) and fold.has_fractions
-
-
 def _has_large_totals(summaries: list[Summary], request: SummaryRequest) -> bool:
-    places = [at for at, (_, wanted) in enumerate(request.measures) if wanted == "sum"]
+    places = [
+        at
+        for at, (fold, wanted) in enumerate(request.measures)
+        if wanted == "sum" and fold.terms.dtype != np.float64
+    ]
     totals = [summary.values[at].astype(np.float64) for summary in summaries for at in places]
     return any((np.abs(each) > _LARGE_TOTAL).any() for each in totals)
 

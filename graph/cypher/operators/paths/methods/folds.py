@@ -1,0 +1,110 @@
+"""Evaluates the operands of a fold, such as the cost of a path, for a whole subgraph."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import numpy as np
+
+from rayft.graph.cypher.operators.paths.methods.values import RowContext
+from rayft.graph.cypher.operators.paths.steps import StepValue
+from rayft.graph.traversal.path_sets import (
+    EXACT_FLOAT_MAX,
+    UFUNCS,
+    Fold,
+    Formula,
+    MustListError,
+    Numbers,
+    PathSet,
+)
+
+__all__ = ["CompiledFold", "evaluated", "formula_of", "may_round"]
+
+_OPERATIONS = {**UFUNCS, "/": np.divide}
+
+
+@dataclass(frozen=True, slots=True)
+class CompiledFold:
+    """A compiled ``plan.PathFold``: a sum, product, minimum or maximum along a path.
+
+    ``term`` is the value of a step. ``first`` and ``last`` are the values at the two end nodes,
+    which they read from the column ``STEP``.
+    """
+
+    operator: str
+    first: StepValue
+    term: StepValue
+    last: StepValue | None
+    is_plain_sum: bool  # whether it is a sum from 0 of one term that reads only the relationship
+    in_order: bool
+    operations: tuple[tuple[str, StepValue], ...]
+    divisions: tuple[StepValue, ...]
+
+
+def evaluated(compiled: CompiledFold, row: RowContext, paths: PathSet, *, reverse: bool) -> Fold:
+    """Evaluate a fold's operands for all steps and end nodes of a set of paths.
+
+    Raises ``MustListError`` for values that could give another result than enumerating the paths,
+    such as huge numbers.
+    """
+    subgraph = paths.subgraph
+    terms = row.of_steps(compiled.term, subgraph, reverse=reverse)
+    first, last = row.of_nodes(compiled.first, subgraph.nodes.take(paths.sources)), None
+    if compiled.last is not None:
+        values = row.of_nodes(compiled.last, subgraph.nodes[paths.ends])
+        last = np.ones(len(paths.ends), dtype=values.dtype)
+        last[paths.ends] = values
+    fold = Fold(compiled.operator, first, terms, last)
+    if fold.operator in ("max", "min"):
+        # Unlike a sum, a running minimum or maximum need not become null after a null operand.
+        if fold.has_nulls:
+            raise MustListError
+        return fold
+    # Below this bound no sum overflows, and floats hold a sum of integers exactly.
+    uses = max(paths.maximum or 1, 1) if paths.unique == "nothing" else 1
+    magnitude = sum([np.nansum(np.abs(each.astype(np.float64))) for each in fold.operands])
+    if uses * magnitude >= EXACT_FLOAT_MAX:
+        raise MustListError
+    starts = [first, last] if reverse and compiled.in_order and last is not None else [first]
+    if compiled.divisions and not any(map(_are_floats, starts)):
+        for division in compiled.divisions:
+            if not _are_floats(row.of_steps(division, subgraph, reverse=reverse)):
+                raise MustListError
+    return fold
+
+
+def may_round(fold: Fold) -> bool:
+    """Whether the value of a path can depend on the order in which its operands are combined."""
+    if fold.operator == "*":  # a product of whole numbers soon has more digits than a float holds
+        return any(not _are_integers(each) for each in fold.operands)
+    return fold.operator == "+" and fold.has_fractions
+
+
+def formula_of(
+    compiled: CompiledFold, fold: Fold, row: RowContext, paths: PathSet, *, reverse: bool
+) -> Formula | None:
+    """Build the formula of a fold that is ``in_order``, or None if nothing in it is rounded."""
+    written = [
+        (how, row.of_steps(operand, paths.subgraph, reverse=reverse))
+        for how, operand in compiled.operations
+    ] or [(fold.operator, fold.terms)]
+    if not may_round(fold) and all(_are_integers(operands) for _, operands in written):
+        return None
+    operations = tuple((_OPERATIONS[how], each.astype(np.float64)) for how, each in written)
+    first, start = fold.first.astype(np.float64), np.full(len(paths.ends), np.nan)
+    last = None if fold.last is None else fold.last.astype(np.float64)
+    if not reverse:
+        start[paths.sources] = first
+        return Formula(start, operations, last, reverse=False)
+    if (first != first[0]).any():  # the formula would begin with a value of the node at its end
+        raise MustListError
+    start[:] = first[0] if last is None else UFUNCS[fold.operator](first[0], last)
+    return Formula(start, operations, None, reverse=True)
+
+
+def _are_floats(numbers: Numbers) -> bool:
+    return int not in map(type, numbers) if numbers.dtype == object else numbers.dtype == np.float64
+
+
+def _are_integers(numbers: Numbers) -> bool:
+    return float not in map(type, numbers) if numbers.dtype == object else numbers.dtype == np.int64

@@ -1,0 +1,193 @@
+"""Gives the best values of paths the rounding of the statement's own formula.
+
+Floats round differently in each order of operations. A search from the last node of a pattern adds
+from the wrong end, and one term for each step turns ``x * share / 100`` into ``x * (share / 100)``.
+The result is close, but a comparison with it can come out wrong.
+
+So the search only shows which paths are nearly the best, and those are computed again by the
+``Formula``. Each of its operations is monotonic, even after rounding. Of the paths that begin at
+the same node and meet at another, only the best one therefore needs to go on.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.traversal.limits import ARRAY_STEP_WORK, ENTRY_WORK, HeldMemory
+from rayft.graph.traversal.path_sets import UFUNCS, Fold, Formula, Numbers, PathSet
+from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["Searched", "as_written"]
+
+# No rounding changes a value by this fraction of the largest number that went into it.
+_MARGIN = 1e-9
+_WALK_BYTES = 128
+# Going against a search takes a walk from each output. Unless the formula is required, this ends
+# after about a second of work, and the outputs that are not done keep the search's value.
+_OPTIONAL_STEPS_MAX = 1 << 23
+
+
+class Searched(NamedTuple):
+    """A search for the best walks from ``inputs`` to ``outputs``, with its results.
+
+    In place of ids, ``graph`` holds the node positions and edge numbers of the path set. ``best``
+    has the value that the search has found for each of its nodes, or NaN. With ``by_source``, the
+    search went from the ends of the paths to their sources.
+    """
+
+    graph: Subgraph
+    inputs: IntArray
+    outputs: IntArray
+    best: FloatArray
+    steps_max: int | None
+    by_source: bool
+
+
+def as_written(
+    paths: PathSet, fold: Fold, wanted: str, searched: Searched, values: Numbers
+) -> Numbers:
+    """Correct ``values``, the ``min`` or ``max`` of ``fold`` at the outputs of a search."""
+    assert fold.formula is not None
+    with np.errstate(all="ignore"):
+        replay = _Replay(paths, fold, fold.formula, wanted, searched)
+        is_forwards = fold.formula.reverse == searched.by_source
+        exact = replay.from_inputs() if is_forwards else replay.from_outputs()
+    close = values.astype(np.float64)
+    differs = (exact < close) | (exact > close)
+    if differs.any():
+        values = values.astype(np.float64 if values.dtype == np.float64 else object)
+        values[differs] = exact[differs]
+    return values
+
+
+class _Replay:
+    """Applies a formula along the walks that are nearly the best.
+
+    Nearness is judged by *costs*, which add up along a walk, and of which the lowest is the best.
+    """
+
+    def __init__(
+        self, paths: PathSet, fold: Fold, formula: Formula, wanted: str, searched: Searched
+    ) -> None:
+        self._paths, self._formula, self._searched = paths, formula, searched
+        self._combine, self._sign = UFUNCS[fold.operator], -1.0 if wanted == "max" else 1.0
+        self._better = np.fmax if wanted == "max" else np.fmin
+        self._held = HeldMemory(paths.budget)
+        values = searched.best, fold.terms.astype(np.float64)
+        self._best, self._terms = (
+            self._sign * (np.log(each) if fold.operator == "*" else each) for each in values
+        )
+        # The size of the numbers that a value can hide: those that cancel each other out.
+        operands = [each for _, each in formula.operations]
+        if fold.operator == "*":
+            self._hidden = 1 + _largest(self._best)
+        else:
+            self._hidden = _largest(formula.start) + _largest(formula.after)
+            if any((each < 0).any() for each in operands):
+                self._hidden += _largest(self._best) + sum(map(_largest, operands))
+        graph = searched.graph
+        if searched.steps_max is None:  # otherwise a worse walk may be the only one that is short
+            costs = self._best.take(graph.sources()) + self._terms.take(graph.relationships)
+            margin = _MARGIN * (_largest(self._best) + self._hidden)
+            graph = graph.where(costs <= self._best.take(graph.targets) + margin)
+        self._graph = graph
+
+    def from_inputs(self) -> FloatArray:
+        """Follow the direction of the search, by rounds of relaxation."""
+        graph, nodes, outputs = self._graph, self._searched.inputs, self._searched.outputs
+        exact, values = np.full(len(graph.nodes), np.nan), self._formula.start[graph.nodes[nodes]]
+        steps = 0
+        while len(nodes):
+            before = exact.take(nodes)
+            self._better.at(exact, nodes, values)
+            nodes = np.unique(nodes[(exact.take(nodes) == values) & (before != values)])
+            if steps == self._searched.steps_max:
+                break
+            rows, entries, heads = self._steps(graph, nodes)
+            values = self._formula.extended(exact.take(nodes.take(rows)), entries)
+            nodes, steps = heads, steps + 1
+        return self._finished(exact.take(outputs), outputs)
+
+    def from_outputs(self) -> FloatArray:
+        """Go against the direction of the search. Each output *owns* the walks that begin there."""
+        graph, outputs = self._graph.transposed(), self._searched.outputs
+        is_input = np.zeros(len(graph.nodes), dtype=np.bool_)
+        is_input[self._searched.inputs] = True
+        goals, exact = self._best.take(outputs), np.full(len(outputs), np.nan)
+        margins = _MARGIN * (np.abs(goals) + self._hidden)
+        owners = np.isfinite(goals).nonzero()[0]
+        nodes, costs = outputs.take(owners), np.zeros(len(owners))
+        values, length, stalled = self._formula.start[graph.nodes[nodes]], 0, _Stalled()
+        steps_left = np.inf if self._formula.is_required else _OPTIONAL_STEPS_MAX
+        while len(nodes):
+            done = is_input.take(nodes).nonzero()[0]
+            self._better.at(exact, owners[done], self._finished(values[done], nodes[done]))
+            if length == self._searched.steps_max:
+                break
+            if (steps_left := steps_left - len(nodes)) < 0:
+                exact[owners] = np.nan
+                break
+            rows, entries, nodes = self._steps(graph, nodes)
+            owners, terms = owners.take(rows), self._terms.take(entries)
+            costs, margin = costs.take(rows) + terms, margins.take(owners)
+            values = self._formula.extended(values.take(rows), entries)
+            kept = (costs + self._best.take(nodes) <= goals.take(owners) + margin).nonzero()[0]
+            keys, ranks = owners * len(graph.nodes) + nodes, self._sign * values
+            if (np.diff(owners.take(kept)) == 0).any():
+                kept = kept.take(_least_of_each(keys.take(kept), ranks.take(kept)))
+            if (is_stalled := (np.abs(terms) <= margin).take(kept)).any():
+                some = kept[is_stalled]
+                is_stalled[is_stalled] = ~stalled.improves(keys[some], ranks[some])
+                self._paths.spend(ENTRY_WORK * len(stalled.keys))
+                kept = kept[~is_stalled]
+            owners, nodes, costs, values = owners[kept], nodes[kept], costs[kept], values[kept]
+            length += 1
+        return exact
+
+    def _steps(self, graph: Subgraph, nodes: IntArray) -> tuple[IntArray, IntArray, IntArray]:
+        """The steps from ``nodes``: (index into ``nodes``, edge of the path set, next node)."""
+        count = int(graph.degrees(nodes).sum())
+        self._paths.budget.check()
+        self._paths.spend(2 * ARRAY_STEP_WORK + 2 * ENTRY_WORK * count)
+        self._held.resize(_WALK_BYTES * count)
+        rows, taken = graph.entries_of(nodes)
+        entries, heads = graph.relationships.take(taken), graph.targets.take(taken)
+        return rows, entries.astype(np.int64), heads.astype(np.int64)
+
+    def _finished(self, values: FloatArray, nodes: IntArray) -> FloatArray:
+        if (after := self._formula.after) is not None:
+            values = self._combine(values, after.take(self._graph.nodes.take(nodes)))
+        return values
+
+
+class _Stalled:
+    """Remembers the walks whose last step cost next to nothing, as they may go round in a cycle."""
+
+    def __init__(self) -> None:
+        self.keys, self._ranks = NO_IDS, np.zeros(0)
+
+    def improves(self, keys: IntArray, ranks: FloatArray) -> BoolArray:
+        """Record some walks. Return a mask of those that rank below all earlier ones of a key."""
+        known, is_better = len(self.keys), np.zeros(len(keys), dtype=np.bool_)
+        keys, ranks = np.append(self.keys, keys), np.append(self._ranks, ranks)
+        kept = _least_of_each(keys, ranks)
+        self.keys, self._ranks = keys.take(kept), ranks.take(kept)
+        is_better[kept[kept >= known] - known] = True
+        return is_better
+
+
+def _least_of_each(keys: IntArray, ranks: FloatArray) -> IntArray:
+    """For each key in ascending order, the first index at which it has its least rank."""
+    order = keys.argsort(kind="stable")
+    ranks, is_first = ranks.take(order), np.diff(keys.take(order), prepend=-1) != 0
+    groups = is_first.cumsum() - 1
+    least = (ranks == np.fmin.reduceat(ranks, is_first.nonzero()[0]).take(groups)).nonzero()[0]
+    return order.take(least[np.diff(groups.take(least), prepend=-1) != 0])
+
+
+def _largest(values: FloatArray | None) -> float:
+    """The greatest finite magnitude among some values."""
+    return 0.0 if values is None else float(np.abs(values[np.isfinite(values)]).max(initial=0.0))
