@@ -21,17 +21,15 @@ from rayft.graph.traversal.breadth import (
 )
 from rayft.graph.traversal.limits import DEEP_LEVELS, HeldMemory
 from rayft.graph.traversal.network import Network
-from rayft.graph.traversal.path_sets import reached_mask
+from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX, ROUNDING, reached_mask
 from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.traversal.walks import Walks, block_rows
 from rayft.graph.values.arrays import pieces
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["TOLERANCE", "ShortestSteps", "all_between", "all_cheapest", "shortest_subgraph"]
+__all__ = ["ShortestSteps", "all_between", "all_cheapest", "are_tied", "shortest_subgraph"]
 
-# Two sums of weights are equal if they differ by less than this fraction.
-TOLERANCE = 1e-9
 _BLOCK_ROWS = 8_192
 # If the levels average fewer nodes than this, a bidirectional search saves little.
 _THIN = 32
@@ -142,6 +140,17 @@ def _from_source(network: Network, source: int, target: int, maximum: int | None
     return _Halves(ShortestSteps(network, tree), end.nodes, ShortestSteps(network, end))
 
 
+def are_tied(costs: FloatArray, others: FloatArray, steps_max: int) -> BoolArray:
+    """Whether sums of up to ``steps_max`` weights differ by no more than their rounding errors.
+
+    So 0.1 + 0.2 ties with 0.3. Whole numbers that floats hold exactly have no such errors.
+    """
+    is_exact = (costs == np.floor(costs)) & (others == np.floor(others)) & (costs < EXACT_FLOAT_MAX)
+    margin = np.where(is_exact, 0.0, ROUNDING * steps_max * np.minimum(costs, others))
+    tied: BoolArray = np.abs(costs - others) <= margin
+    return tied
+
+
 def all_cheapest(
     network: Network, origin: int, tree: SearchTree, places: IntArray, maximum: int | None
 ) -> Iterator[tuple[Walks, FloatArray]]:
@@ -155,6 +164,7 @@ def all_cheapest(
         for part in np.array_split(places, max(len(places) // _BLOCK_ROWS, 1))
     ]
     held.add(places.nbytes)
+    steps_max = int(tree.depths.max()) + 1
     while stack:
         walks, totals, here = stack.pop()
         held.add(-walks.nbytes)
@@ -164,8 +174,8 @@ def all_cheapest(
         last = walks.nodes[:, -1]
         for rows, ids, nodes in back.expand(last):
             before = least.of(nodes, None if left is None else left - 1)
-            gap = np.abs(before + back.weights(last[rows], ids, nodes) - here[rows])
-            steps = (gap <= TOLERANCE * np.maximum(here[rows], 1.0)).nonzero()[0]
+            costs = before + back.weights(last[rows], ids, nodes)
+            steps = are_tied(costs, here[rows], steps_max).nonzero()[0]
             steps = steps[(walks.nodes[rows[steps]] != nodes[steps, None]).all(axis=1)]
             for start in range(0, len(steps), _BLOCK_ROWS):
                 part = steps[start : start + _BLOCK_ROWS]

@@ -2,6 +2,9 @@
 
 The search algorithms are in ``graph/traversal``. This module adds Cypher's own features: the weight
 of a path's first node, integer totals, and predicates that read the path so far.
+
+Searches add floats, which round integers from 2**53 on. The paths with such totals are held back,
+and their totals are added up and compared again as integers.
 """
 
 from __future__ import annotations
@@ -20,12 +23,14 @@ from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.traversal.cheapest import CheapestPaths
 from rayft.graph.traversal.limits import HeldMemory
+from rayft.graph.traversal.path_sets import EXACT_FLOAT_MAX
 from rayft.graph.traversal.relaxation import Relaxation
 from rayft.graph.traversal.stored import StoredNetwork
 from rayft.graph.traversal.subgraph import FloatArray
-from rayft.graph.traversal.ties import TOLERANCE, all_cheapest
+from rayft.graph.traversal.ties import all_cheapest, are_tied
 from rayft.graph.traversal.tree import SearchTree
 from rayft.graph.traversal.walks import Walks
+from rayft.graph.values.references import tighten
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["LightestSearch"]
@@ -36,6 +41,11 @@ _DIJKSTRA_WORK = 20
 # Below a LIMIT, the cost radii of the first searches, in multiples of the heaviest first step.
 _RADII = (8, 32)
 _INTEGER_LIMIT = 2.0**63
+# A search goes beyond a filter's limit on the total by this fraction, which exceeds any rounding.
+_MARGIN = 1e-9
+# A search for one path compares it with at most this many others that floats cannot tell from it.
+_RIVALS_MAX = 4_096
+_STEP_BYTES = 64
 
 
 class LightestSearch:
@@ -51,7 +61,7 @@ class LightestSearch:
         if steps.heaviest is not None and steps.heaviest.constant:
             bound = steps.heaviest.value(execution.context)
             if type(bound) in (int, float) and bound < self._cost_max:
-                self._cost_max = bound + 2 * TOLERANCE * max(bound, 1.0)
+                self._cost_max = bound + _MARGIN * abs(bound)
         self._cheapest = CheapestPaths(network, self._cost_max)
 
     def paths(self, origin: int, target: int | None, *, every: bool) -> Iterator[FoundPaths]:
@@ -62,6 +72,22 @@ class LightestSearch:
         """
         if target == origin:
             return
+        large: list[tuple[FoundPaths, list[int]]] = []
+        held = HeldMemory(self._network.budget)
+        for paths in self._by_floats(origin, target, every=every):
+            if (is_large := _are_large(paths)).any():
+                some = paths.take(is_large.nonzero()[0])
+                held.add(_STEP_BYTES * int(some.lengths.sum()))
+                if (totals := self._integer_totals(some)) is not None:
+                    large.append((some, totals))
+                    paths = paths.take((~is_large).nonzero()[0])
+            if len(paths.lengths):
+                yield paths
+        if large and not every and not self._steps.greedy:
+            large += self._rivals(origin, target, np.concatenate([p.lasts for p, _ in large]))
+        yield from _lightest(large, every=every)
+
+    def _by_floats(self, origin: int, target: int | None, *, every: bool) -> Iterator[FoundPaths]:
         if every and self._steps.greedy:
             found = self._enumerated(origin, target)
         elif target is not None and not (every or self._needs_rounds):
@@ -172,6 +198,34 @@ class LightestSearch:
                 return paths._replace(totals=Vector(Kind.INT, totals.astype(np.int64)))
         return paths._replace(totals=Vector(Kind.FLOAT, totals))
 
+    def _integer_totals(self, paths: FoundPaths) -> list[int] | None:
+        """Add up the weights of each path exactly. Returns None unless all are integers."""
+        indexes, backwards = np.arange(len(paths.lengths)), self._network.backwards
+        nodes, ends = paths.nodes(indexes).ravel(), paths.lengths.cumsum()
+        here, there = (
+            np.delete(nodes, ends + indexes),
+            np.delete(nodes, ends + indexes - paths.lengths),
+        )
+        ids = paths.relationships(indexes).ravel()
+        weights = self._weigh(step_columns(ids, (there, here) if backwards else (here, there)))
+        added, is_integral = self._first_weights(paths.lasts if backwards else paths.firsts)
+        if not is_integral or not _are_integers(weights):
+            return None
+        sums = np.add.reduceat(np.array(weights.to_list(), dtype=object), ends - paths.lengths)
+        return [total + int(first) for total, first in zip(sums, added.tolist(), strict=True)]
+
+    def _rivals(
+        self, origin: int, target: int | None, ends: IntArray
+    ) -> Iterator[tuple[FoundPaths, list[int]]]:
+        """Yield paths to ``ends`` that are the lightest as floats, with their exact totals."""
+        tree, places = self.tree(origin, target, ties=True)
+        places, count = places[np.isin(tree.nodes.take(places), ends)], 0
+        for walks, _ in all_cheapest(self._network, origin, tree, places, self._steps.maximum):
+            if (totals := self._integer_totals(paths := FoundPaths.of_walks(walks))) is not None:
+                yield paths, totals
+            if (count := count + len(walks)) > _RIVALS_MAX:
+                break
+
     def _weigh(self, step: dict[str, Vector]) -> Vector:
         assert self._steps.weight is not None
         rows = np.full(len(step[EDGE]), self._row)
@@ -235,7 +289,7 @@ class LightestSearch:
                 weights = network.weights(longer.nodes[:, -2], ids[fresh], nodes[fresh])
                 sums = totals[rows[fresh]] + weights
                 if target in best:
-                    light = sums <= best[target] + TOLERANCE
+                    light = sums <= best[target] * (1 + _MARGIN)
                     longer, sums = longer.take(light), sums[light]
                 _keep(longer, sums, target, best, kept)
                 held.add(longer.nbytes)
@@ -250,6 +304,28 @@ def _are_integers(vector: Vector) -> bool:
     return vector.kind is Kind.INT or all(type(value) is int for value in vector.to_list())
 
 
+def _are_large(paths: FoundPaths) -> BoolArray:
+    assert paths.totals is not None
+    is_large: BoolArray = paths.totals.data >= EXACT_FLOAT_MAX
+    return is_large
+
+
+def _lightest(found: list[tuple[FoundPaths, list[int]]], *, every: bool) -> Iterator[FoundPaths]:
+    """Of paths with exact totals, yield the lightest ones to each node, lightest first."""
+    ranked = sorted(
+        (total, batch, at)
+        for batch, (_, totals) in enumerate(found)
+        for at, total in enumerate(totals)
+    )
+    least: dict[int, int] = {}
+    for total, batch, at in ranked:
+        paths = found[batch][0]
+        if (end := paths.lasts.item(at)) not in least or (every and total == least[end]):
+            least[end] = total
+            totals = tighten([total if total < _INTEGER_LIMIT else float(total)])
+            yield paths.take(np.array([at]))._replace(totals=totals)
+
+
 def _keep(
     walks: Walks,
     totals: FloatArray,
@@ -262,10 +338,9 @@ def _keep(
         if target is not None and node != target:
             continue
         known = best.get(node, np.inf)
-        margin = TOLERANCE * max(abs(total), 1.0)
-        if total < known - margin:
-            best[node] = total
-            kept[node] = []
-        elif total > known + margin:
-            continue
+        steps_max = walks.nodes.shape[1] + (kept[node][0][0].nodes.shape[1] if node in kept else 0)
+        if node not in kept or not are_tied(np.array(total), np.array(known), steps_max):
+            if total > known:
+                continue
+            best[node], kept[node] = total, []
         kept[node].append((walks.slice(row, row + 1), totals[row : row + 1]))

@@ -60,6 +60,17 @@ class FoundPaths(NamedTuple):
             lambda some: tree.paths(places[some]).relationships[None],
         )
 
+    def take(self, kept: IntArray) -> FoundPaths:
+        """The paths with the indexes ``kept``."""
+        return FoundPaths(
+            self.firsts.take(kept),
+            self.lasts.take(kept),
+            self.lengths.take(kept),
+            lambda some: self.nodes(kept[some]),
+            lambda some: self.relationships(kept[some]),
+            None if self.totals is None else self.totals.take(kept),
+        )
+
     def turned(self) -> FoundPaths:
         """The same paths, each from its last node to its first."""
         return FoundPaths(
