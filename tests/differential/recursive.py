@@ -1,8 +1,9 @@
 """Draws recursive questions, and compares their answers with those of listing all paths.
 
 The graphs are small, and have cycles, loops and parallel relationships. Their weights include
-zeros, negative numbers, nulls, a string, and integers that overflow. Floats are quarters, whose
-sums do not depend on their order.
+zeros, negative numbers, nulls, a string, and integers that overflow. Floats are tenths, whose sums
+depend on their order, and often lie beside a bound. Only totals over many paths may be rounded
+differently.
 
     python -m tests.differential.recursive FIRST_SEED LAST_SEED
 """
@@ -26,15 +27,17 @@ from rayft.graph.cypher.operators.paths.methods import (
     cycles,
     meetings,
     nearby,
+    rival,
     summary,
 )
+from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.cypher.rules.paths import methods
 from rayft.graph.cypher.rules.paths import summaries as planned_summaries
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import privileges, restrictions_of
-from rayft.graph.traversal import breadth, components, summaries, waves
+from rayft.graph.traversal import breadth, components, formulas, summaries, waves
 from tests.differential.compare import always_counting, always_memoizing
 from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.unit.graph.engine.engine_support import Graph, plain
@@ -42,10 +45,10 @@ from tests.unit.graph.engine.engine_support import Graph, plain
 WEIGHTS = {
     "w": [0, 1, 2, 3, 5],
     "signed": [-3, -1, 0, 2, 4],
-    "real": [0.25, 0.5, 1.0, 2.5],
-    "chance": [0.25, 0.5, 1.0],
+    "real": [0.1, 0.2, 0.3, 0.7, 1.1, 0.0],
+    "chance": [0.1, 0.3, 0.7, 0.9, 1.0],
     "gaps": [1, 2, 3, None],
-    "mixed": [1, 2, 0.5, 1.25],
+    "mixed": [1, 2, 0.1, 0.7],
     "odd": [1, 2, 3, 4, 5, 6, 7, 8, "x", 1 << 62, 1 << 40],
 }
 FOLDS = [
@@ -76,6 +79,12 @@ FOLDS = [
     "reduce(s = 0, e IN r | s + 6 / e.w)",
     "reduce(s = 1.0, e IN r | s * e.KEY / 2)",
     "reduce(s = 9, e IN r | s * e.w / 2)",
+    "reduce(s = 1, e IN r | s * e.KEY / 3)",
+    "reduce(s = 1, n IN nodes(p) |"
+    " CASE WHEN n.w > 1 THEN s / 3 * n.KEY WHEN n.w = 0 THEN -s ELSE s END)",
+    "reduce(s = 1, e IN r | s + s * e.KEY)",
+    "reduce(s = 0, e IN r | coalesce(toFloat(s) + e.KEY - 0.1, s))",
+    "reduce(s = 0.1, e IN r | e.KEY + s + e.chance)",
     "apoc.coll.sum([e IN r | e.KEY])",
     "coll.min([e IN r | e.KEY])",
 ]
@@ -105,6 +114,9 @@ CONDITIONS = [
     "FOLD <= 4",
     "2 < FOLD",
     "FOLD = 3",
+    "FOLD <= 0.6",
+    "FOLD >= 1.0",
+    "all(n IN nodes(p) WHERE single(m IN nodes(p) WHERE m = n))",
     "any(n IN nodes(p) WHERE n.gaps = 2)",
     "NOT a IN nodes(p)[1..] AND NOT 2 IN [n IN nodes(p) | n.gaps]",
     "a IN tail(nodes(p))",
@@ -214,12 +226,18 @@ FORMS = [
     "BOUND MATCH p = (a)-[:R*]-(b) UNWIND tail(nodes(p)) AS n RETURN DISTINCT a.id, n.id",
     f"{PAIRS} WHERE a.id = $a OR b.id = $b MATCH PATTERN RETURN a.id, b.id, min(length(p)) AS x",
     f"{ROUTE} RETURN min({COST}) AS v",
+    *["MATCH (b:N {id: $b}) MATCH PATTERN RETURN a.id, AGGREGATE AS x"] * 2,
     f"{ROUTE} RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE CONDITION RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE {COST} < 3 ENDING",
     "MATCH (a:N)STEP(b)-[:R*0..]->(a) RETURN a.id, b.id, count(*) AS x",
     "BOUND MATCH p = (a)-->()STEP()-[:R]->(b) RETURN KEYS AGGREGATE AS x",
     "BOUND MATCH (a)(()-[:R]->(m)-[:S]->(n) WHERE m.w <> n.w)+(b) RETURN DISTINCT a.id, b.id",
+]
+# Totals over paths, and the values that are no sequence of operations from the first node on.
+ROUNDED_OTHERWISE = [
+    *("sum(", "avg(", "2 * length(p)", "length(p) * 0.5", "s + s *", "coalesce(toFloat"),
+    *("s = b.w", ") * b.", "+ reduce(s = 0, e IN r | s + e.w)", "* reduce("),
 ]
 # The functions that must each have answered in a run of many questions.
 METHODS = [
@@ -238,6 +256,9 @@ METHODS = [
     (summaries, "_of_tree"),
     (summaries, "_propagated"),
     (summaries, "best_of_walks"),
+    (formulas._Replay, "from_inputs"),
+    (formulas._Replay, "from_outputs"),
+    (rival.Rival, "_next_stage"),
     (meetings, "meeting_nodes"),
     (summary, "counted_steps"),
     (summary, "steps_on_paths"),
@@ -276,11 +297,11 @@ def drawn_question(rng):
     quantified = f"((u){left}[r{types}]{right}(t) WHERE u.w + t.signed > -2){{{low},{high}}}"
     step = f"{left}[r{types}*{low}..{high}]{right}"
     short = f"{left}[r{types}]{right}{{{low},{high}}}"
-    patterns = [*["p = (a)STEP(b)"] * 8, f"p = ACYCLIC (a){short}(b)"]
-    patterns += [f"REPEATABLE ELEMENTS p = (a){short}(b)"] * 2 if high == 4 else []
+    shapes = [*["p = (a)STEP(b)"] * 8, f"p = ACYCLIC (a){short}(b)"]
+    shapes += [f"REPEATABLE ELEMENTS p = (a){short}(b)"] * 2 if high == 4 else []
     choices = {
         "BOUND": BOUND,
-        "PATTERN": patterns,
+        "PATTERN": shapes,
         "STEP": [step, step, step, quantified],
         "ENDING": ENDINGS,
         "CONDITION": CONDITIONS,
@@ -288,7 +309,7 @@ def drawn_question(rng):
         "AGGREGATE": AGGREGATES,
         "DIRECTION": ["ASC", "DESC"],
         "FOLD": rng.choices(FOLDS, k=2),
-        "KEY": [rng.choice(["w", "w", *WEIGHTS])],
+        "KEY": [rng.choice(["w", "w", "real", "real", *WEIGHTS])],
     }
     text = rng.choice(FORMS)
     for word, options in choices.items():
@@ -316,6 +337,7 @@ def eager_methods(seed, answered):
         for module, name, value in [
             (base, "MANY_PATHS", 0 if seed % 4 else 2_000),
             (blocks, "_MANY_TRAILS", 0),
+            (rival, "_FREE_WORK", 1 << 40 if seed % 4 else 0),
             (components, "_SCIPY_SIZE_MIN", seed % 2 * 400),
             (corridor, "_SEARCHES_MAX", 3),
             (reach, "_SHARED_END_ROWS_MIN", 1),
@@ -354,14 +376,16 @@ def _answers(graph, questions, policy, seed):
         else:
             # Which of two equal numbers, such as 1 and 1.0, is the least is not defined.
             has_ties = any(key in text for key in (".mixed", ".real", ".chance"))
-            yield sorted(repr(_rounded(row, has_ties)) for row in rows)
+            is_rough = any(word in text.replace("coll.sum(", "") for word in ROUNDED_OTHERWISE)
+            yield sorted(repr(_rounded(row, has_ties, is_rough)) for row in rows)
 
 
-def _rounded(value, as_float):
+def _rounded(value, as_float, is_rough):
     if isinstance(value, list):
-        return [_rounded(item, as_float) for item in value]
-    is_float = type(value) is float or (as_float and type(value) is int)
-    return float(f"{value:.12g}") + 0.0 if is_float else value
+        return [_rounded(item, as_float, is_rough) for item in value]
+    if type(value) is not float and not (as_float and type(value) is int):
+        return value
+    return (float(f"{round(value, 12):.11g}") if is_rough else value) + 0.0
 
 
 def differences(seed, count, answered):
@@ -369,7 +393,8 @@ def differences(seed, count, answered):
     rng = Random(seed)
     graph, questions = drawn_graph(rng), [drawn_question(rng) for _ in range(count)]
     without_corridor = patch.object(blocks, "_MANY_TRAILS", 1 << 62)
-    with patch.dict(rewrite.RULES, path_methods=lambda plan, _: plan), without_corridor:
+    as_written = patch.object(patterns, "with_acyclic_modes", lambda *match: match)
+    with patch.dict(rewrite.RULES, path_methods=lambda plan, _: plan), without_corridor, as_written:
         listed = [*_answers(graph, questions, NEVER, seed)]
     with eager_methods(seed, answered):
         graph = graph.fork(3 if seed % 3 == 2 else 2048)

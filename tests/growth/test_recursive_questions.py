@@ -298,11 +298,12 @@ def test_a_chain_passes_its_target_again_only_on_a_cycle():
     [
         (30, "LIMIT 5000", 1024, False),
         (30, "SKIP 1000 LIMIT 5000", 24, False),
-        (30, "SKIP 1020 LIMIT 10", 4, True),
+        (30, "SKIP 1020 LIMIT 10", 4, False),
+        (0, "SKIP 1020 LIMIT 10", 10, True),
         (20, "LIMIT 1024", 1024, True),
     ],
 )
-def test_a_large_limit_without_an_order_tries_a_listing_first(start, page, expected, is_ranked):
+def test_a_limit_without_an_order_tries_a_listing_first(start, page, expected, is_ranked):
     text = f"MATCH p = (:N {{id: {start}}})-[:R*]->(Z) WITH p {page} RETURN count(DISTINCT p)"
     with patch.object(best, "CheapestFirst", wraps=best.CheapestFirst) as ranking:
         assert answer(text, checks_max=100_000) == [expected]
