@@ -7,12 +7,14 @@ from pathlib import Path
 
 from tests.manual.commands_page import commands_page
 from tests.manual.errors_page import errors_page
+from tests.manual.functions_page import functions_page
 from tests.manual.performance_chart import write_chart
 from tests.manual.python_page import python_page
 
 FOLDER = Path(__file__).parents[2] / "docs" / "reference"
 PAGES: dict[str, Callable[[], str]] = {
     "commands.md": commands_page,
+    "cypher/functions.md": functions_page,
     "errors.md": errors_page,
     "python-api.md": python_page,
 }
