@@ -1,30 +1,42 @@
-# verify only reads, fix writes. Both use the tools of the active environment:
+# `make help` lists the usual targets. All use the tools of the active environment:
 #     python -m pip install -e '.[dev]'
 
 PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix reference test macos slow libraries conformance differential regression restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak churn aged bad-neighbours hosts screenshots bench stored
+# What a release must pass besides .ci/run, the quickest first. Each is a target of its own, too.
+RELEASE_CHECKS = fuzz-bolt fuzz differential restricted both-ways stored aged simulate life \
+	conformance macos regression mutations slow lowest-ray-up
 
-verify:
+.PHONY: help verify lint fix reference site test release-check release libraries referee nemesis \
+	soak churn bad-neighbours hosts screenshots bench $(RELEASE_CHECKS)
+
+help:
+	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
+
+verify: lint  ## lint, and run the tests that need no cluster; changes nothing
+	$(PYTHON) -m pytest -q -m "not cluster and not slow"
+
+lint:  ## check format, lint rules, types, imports and dead code
 	$(PYTHON) -m ruff format --check .
 	$(PYTHON) -m ruff check .
 	$(PYTHON) -m mypy
 	lint-imports
 	$(PYTHON) -m vulture
-	$(PYTHON) -m pytest -q -m "not cluster and not slow"
 
-fix:
+fix:  ## format the code, and repair what the linter can
 	$(PYTHON) -m ruff check --fix .
 	$(PYTHON) -m ruff format .
 
-# The manual's pages on commands, the Python API and error codes, from the code.
-reference:
+reference:  ## generate the manual's pages on commands, functions, the Python API and error codes
 	$(PYTHON) -m tests.manual.reference
 
-# All that CI runs: the README's tests, and those marked "extended".
-test:
+site:  ## build the manual as a site with search, in build/site
+	mkdir -p build/pages
+	$(PYTHON) -m mkdocs build --config-file docs/mkdocs.yml
+
+test:  ## run the tests of CI, including those that start real clusters
 	$(PYTHON) -m pytest -q -n 3 -m "not slow"
 
 # The README's tests on Linux, under an imitation of macOS (tests/macos). As there, a process may open
@@ -35,8 +47,7 @@ macos:
 	mkdir -p $$top/private/var/T && ln -s private/var $$top/var && ulimit -S -n 256 && \
 	TMPDIR=$$top/var/T/ PYTHONPATH=$(CURDIR)/tests/macos $(PYTHON) -m pytest -q --assert=plain $(TESTS)
 
-# What takes too long for every commit.
-slow: libraries
+slow: libraries  ## run the tests that take too long for CI
 	# What some examples want besides.
 	$(PYTHON) -m pip install -q build ipykernel 'ray[serve]' onnxruntime 'tokenizers>=1' huggingface_hub
 	$(PYTHON) -m pip install -q s3fs 'moto[s3]' flask flask-cors
@@ -164,6 +175,22 @@ hosts:
 screenshots:
 	$(PYTHON) -m tests.gateway.screenshots
 
-bench:
+bench:  ## measure writes, reads and failover for docs/performance.md
 	$(PYTHON) benchmarks/load.py
 	$(PYTHON) benchmarks/failover.py
+
+lowest-ray-up:
+	rm -rf build/lowest && .ci/lowest-versions $(CURDIR)/build/lowest tests/hosts/test_ray_up.py
+
+# A check that has passed on this commit leaves a file, and does not run again.
+PASSED = build/release/$(shell git rev-parse HEAD)
+release-check:  ## run the long checks that a release needs; resumes after the last one that passed
+	@test -z "$$(git status --porcelain)" || { echo "commit your changes first" >&2; exit 1; }
+	@mkdir -p $(PASSED)
+	@for check in $(RELEASE_CHECKS); do \
+		test -e $(PASSED)/$$check || { $(MAKE) $$check && touch $(PASSED)/$$check; } || exit 1; \
+	done
+
+release: release-check  ## build a wheel and a source package in dist/, check them, and tag the commit
+	.ci/package
+	git tag --annotate --message "Release $$(cat build/package/version)" "v$$(cat build/package/version)"

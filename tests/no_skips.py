@@ -13,9 +13,12 @@ import pytest
 # The reasons for which CI may skip a test.
 EXPECTED = (
     "not applicable",  # a scenario that a driver has no means to play
-    "openCypher TCK|no etcd test data",  # data that is not in this repository
+    "no etcd test data",  # data that is not in this repository
     "names no Neo4j|s3fs|systemd-analyze",  # other products, for runs by hand
 )
+# Whoever names the TCK's folder wants it to be run.
+if "RAYFT_TCK" not in os.environ:
+    EXPECTED += ("openCypher TCK",)
 
 
 def pytest_collection_finish():

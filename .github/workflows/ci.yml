@@ -1,0 +1,45 @@
+# Runs the steps of .ci/run as parallel jobs. actionlint accepts this file, but it has not run on GitHub yet.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    name: ${{ matrix.step }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [readme, extended, lint, lowest, newest]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # tests run earlier releases from the history
+      - name: Check out the openCypher TCK
+        uses: actions/checkout@v4
+        with:
+          repository: opencypher/openCypher
+          ref: "2024.3"
+          sparse-checkout: tck
+          path: build/openCypher
+      - if: matrix.step == 'newest'
+        uses: actions/setup-python@v5
+        with:
+          python-version: "3.14"
+      - name: Run the step as root
+        env:
+          STEP: ${{ matrix.step }}
+        run: |
+          sudo git config --system --add safe.directory "$PWD"
+          sudo env "PATH=$PATH" "RAYFT_TCK=$PWD/build/openCypher/tck" .ci/run "$STEP"
