@@ -22,6 +22,7 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Duration
 
+from rayft.graph import gql
 from rayft.graph.cypher.functions import double_double
 from rayft.graph.cypher.functions.aggregates_state import (
     Aggregate,
@@ -224,7 +225,8 @@ class SumState(AggregateState):
         if duration is not None:
             if self.duration_counts[group] < self.count(group):
                 raise CypherTypeError(
-                    f"Invalid input for function `{name}()`: it cannot mix Numbers and Durations."
+                    f"Invalid input for function `{name}()`: it cannot mix Numbers and Durations.",
+                    diagnostics=gql.WRONG_ARGUMENT_TYPE,
                 )
             return duration
         if not floating:
