@@ -227,7 +227,7 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
 
 
 def _is_slow(row: Row) -> bool:
-    return any(note.kind == NoteKind.SLOW for note in notes_of_row(row))
+    return row["health"] == "up" and any(note.kind == NoteKind.SLOW for note in notes_of_row(row))
 
 
 def _waiting(used: Mapping[tuple[Any, Any], Any], server: int) -> int | None:

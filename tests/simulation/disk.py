@@ -194,7 +194,7 @@ class SimulatedDisk:
         return all(
             file.synced == len(file.data) and not file.lost
             for path, file in self._files.items()
-            if path.startswith(directory + "/") and not path.endswith(".damaged")
+            if path.startswith(directory + "/") and not path.endswith((".damaged", "/probe"))
         )
 
     def paths(self) -> list[str]:

@@ -70,6 +70,7 @@ class Host:
         self.process: Process | None = None
         self.slowness = 1
         self.stalled_until_us = 0
+        self.slow_sync_us = 0  # added to each sync
         self.damage = ""  # what was done to what the disk holds; the server may refuse to start
         self.refused = ""  # why it does not start any more
         self.down = False  # stays down until somebody says otherwise
@@ -176,7 +177,7 @@ class Host:
     def sync_delay_us(self) -> int:
         """How long the next sync takes."""
         world = self.world
-        delay_us = world.random.randint(10, world.swarm.disk_us)
+        delay_us = world.random.randint(10, world.swarm.disk_us) + self.slow_sync_us
         stalled_us = self.stalled_until_us - world.scheduler.now_us
         if stalled_us > 0:
             world.trace.count["stalled sync"] += 1

@@ -147,6 +147,7 @@ class Process:
         self.launcher = SimulatedLauncher(self)
         self.mailbox = _Mailbox(self)
         self._loop_awake = False
+        self._paced_ms = 0
         self._timer_round = 0
         self._armed_us = NEVER
         directory = host.open_directory()
@@ -323,13 +324,22 @@ class Process:
 
     def pause(self, *, stall: bool) -> None:
         """Run nothing until ``resume``. In a stall the process still counts as running."""
+        if not self.paused:
+            self.assembly.health.host.sleeps_until(self.assembly.now_ms)
         self.paused, self.stopped = True, not stall
 
     def resume(self) -> None:
+        if self.paused:
+            self._note_wake_up(was_working=not self.stopped)
         self.paused = self.stopped = False
         parked, self.parked = self.parked, []
         for action in parked:
             self.after(self.random.randint(0, 200), action)
+
+    def _note_wake_up(self, *, was_working: bool) -> None:
+        """``keep_pace``, once. Its thread is late by the length of a pause, and else on time."""
+        self._paced_ms = self.assembly.now_ms
+        self.assembly.health.host.woke(self._paced_ms, was_working=was_working)
 
     def wake_loop(self) -> None:
         if not self._loop_awake:
@@ -340,6 +350,8 @@ class Process:
         """``ServerLoop._loop``, once."""
         self._loop_awake, mailbox = False, self.mailbox
         mailbox.note_awake()
+        if self.assembly.now_ms - self._paced_ms >= self.world.swarm.heartbeat_interval_ms:
+            self._note_wake_up(was_working=False)
         if mailbox.tick_at <= mailbox.clock():
             mailbox.tick_at = inf
             mailbox.tick()

@@ -119,6 +119,7 @@ class Swarm:
     meetings: bool = False  # further clients send transactions that wait for each other
     branches: bool = False  # and yet others use, merge and drop branches, and use the past
     log_damage: bool = False  # bits flip only in logs, and again once the last one is repaired
+    ailments: bool = False  # ``ailments.py`` has a phase
     readers: int = 0  # of each server (``readers.py``)
     groups: bool = False  # the run is one of ``groups/run.py``
     # The links between hosts (``network.py``). With a bandwidth, ``load.py`` has a phase.
@@ -189,6 +190,7 @@ class Swarm:
             stalls=swarm.duration_us % 3 == 0,
             long_writes=0.4 if swarm.duration_us % 5 < 2 else 0.0,
             databases=swarm.duration_us % 7 < 2,
+            ailments=swarm.duration_us % 11 == 0 and not swarm.upgrades,
         )
 
     @property
@@ -215,10 +217,17 @@ class Swarm:
         return replace(
             swarm,
             request_timeout_ms=max(swarm.request_timeout_ms, 6 * round_trip_ms),
+            ailments=False,  # on long links, a slow disk does not stand out
             round_trip_us=round_trip_ms * 1_000,
             link_bytes_per_second=random.choice((30_000, 100_000)) * 1_000 // timeout_ms,
             link_queue_us=random.choice((0, 20, 50)) * timeout_ms,
         )
+
+    @classmethod
+    def with_ailments(cls, seed: int) -> Swarm:
+        """As that seed draws it, with slow and hung servers. Every third seed has a witness."""
+        swarm = cls.draw(Random(seed)) if seed % 3 else cls.with_witness(seed)
+        return replace(swarm, upgrades=False, ailments=True)
 
     @classmethod
     def with_stalls(cls, seed: int) -> Swarm:

@@ -16,12 +16,14 @@ from statistics import fmean, median_low
 from rayft.actors.database.health.figures import Link, Timing
 from rayft.actors.database.health.thresholds import Thresholds
 
-__all__ = ["DiskMeter", "HostMeter", "LinkMeter"]
+__all__ = ["FURTHER_SYNCS_MAX", "DiskMeter", "HostMeter", "LinkMeter"]
 
 # A quarter of the throughput of the smallest cloud disks, in bytes per millisecond.
 DISK_BYTES_PER_MS = 30_000
 # A server's own writes excuse a delay of at most this many times ``Thresholds.hung_ms``.
 EXCUSED_HANGS_MAX = 3
+# Compacting the log syncs a file or a directory about this often.
+FURTHER_SYNCS_MAX = 12
 # A server that stores more than this in ``Thresholds.stall_spread_ms`` is handling bulk data.
 BULK_BYTES = 2**20
 # With fewer samples than this, a median or a fraction says nothing.
@@ -156,6 +158,12 @@ class DiskMeter:
                 self._began_ms, self._excused_ms = now_ms, self._backlog_ms
                 self._lost_before_ms = self._host.lost_ms(now_ms)
 
+    def expect_several_syncs(self) -> None:
+        """Allow for the further syncs with which a term or a segment begins."""
+        with self._lock:
+            usual_ms = self._durations.timing(self._clock() * 1000).usual_ms
+            self._excused_ms = max(self._excused_ms, FURTHER_SYNCS_MAX * usual_ms)
+
     def end(self, *, is_sample: bool) -> None:
         """Stop timing. ``is_sample`` says that the work was to append and to sync once."""
         if self._began_ms is not None:
@@ -193,7 +201,7 @@ class DiskMeter:
         added_ms = (written - self._counted_bytes) / DISK_BYTES_PER_MS
         left_ms = max(self._backlog_ms - (now_ms - self._counted_ms), 0.0)
         self._backlog_ms = min(left_ms + added_ms, most_ms)
-        self._excused_ms = min(self._excused_ms + added_ms, most_ms)
+        self._excused_ms += min(added_ms, max(most_ms - self._excused_ms, 0.0))
         self._counted_bytes, self._counted_ms = written, now_ms
 
 
@@ -204,6 +212,7 @@ class LinkMeter:
         self._thresholds = thresholds
         self._trips = _Window(thresholds.usual_window_ms, MEDIAN_SAMPLES_MIN)
         self._late = _Window(thresholds.loss_window_ms)
+        self._suspects_ms: deque[float] = deque(maxlen=FRACTION_SAMPLES_MIN)  # may have been late
         self._best_ms = inf
         self._lost_ms = inf  # the time that both servers had lost as of the last reply
         self._sent_ms: float | None = None  # of the probe under way
@@ -228,7 +237,14 @@ class LinkMeter:
         excess_ms = trip_ms - shortest_ms - max(lost_ms - self._lost_ms, 0.0)
         self._lost_ms, self._best_ms = lost_ms, min(self._best_ms, trip_ms)
         self._trips.add(now_ms, min(trip_ms, shortest_ms) if is_loaded else trip_ms)
-        self._late.add(now_ms, not is_loaded and excess_ms >= self._thresholds.late_probe_ms)
+        late_ms = self._thresholds.late_probe_ms
+        if excess_ms >= late_ms and not is_loaded:
+            self._suspects_ms.append(trip_ms)
+            return
+        # A probe was late only if the next ones are fast again. Else the link has grown longer.
+        for earlier_ms in (*self._suspects_ms, trip_ms):
+            self._late.add(now_ms, earlier_ms - trip_ms >= late_ms)
+        self._suspects_ms.clear()
 
     def read(self, now_ms: float) -> Link | None:
         """The link's figures; None until a few probes have been answered."""
@@ -239,3 +255,4 @@ class LinkMeter:
 
     def forget(self) -> None:
         self._late.samples.clear()
+        self._suspects_ms.clear()

@@ -30,6 +30,7 @@ class Thresholds:
     very_slow_ms: float = 400  # for the usual time of a disk, however slow the others are
     stalled_ms: float = 1_500  # for the stalls of one window together
     slow_link_ms: float = 250
+    recovery_ms: float = 4_000  # a slow server has recovered when it has been well for this time
 
     # Moving the leadership. A reason to move must last for the time given here.
     slow_wait_ms: float = 1_000

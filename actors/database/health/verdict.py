@@ -16,6 +16,7 @@ from msgspec import Struct
 
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.health.figures import Figures, Link, Timing
+from rayft.actors.database.health.meters import FURTHER_SYNCS_MAX
 from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
 
 __all__ = ["Ailment", "Cause", "Evidence", "is_clearly_healthier", "judge", "noise_ms"]
@@ -145,17 +146,16 @@ class _Case:
 
     def hung(self) -> Ailment | None:
         figures = self.evidence.figures.get(self.server, Figures())
-        # Beginning a segment or a term takes several syncs.
-        several_ms = 10 * figures.disk.usual_ms if self.earlier != Cause.HUNG_DISK else 0.0
-        hung_ms = self.thresholds.hung_ms
-        if figures.disk_wait_ms >= hung_ms + min(several_ms, 3 * hung_ms):
+        # A disk that always takes seconds is slow, and not hung.
+        usual_ms = figures.disk.usual_ms
+        if figures.disk_wait_ms >= self.thresholds.hung_ms + 2 * usual_ms:
             return Ailment(
                 Cause.HUNG_DISK,
                 f"its disk has not completed a write for {_time(figures.disk_wait_ms)}. Check the "
                 "disk or volume, or replace the server",
             )
         wait_ms = self.evidence.waits_ms.get(self.server, 0.0)
-        if wait_ms >= self.thresholds.no_progress_ms + min(several_ms, 3 * hung_ms):
+        if wait_ms >= self.thresholds.no_progress_ms + FURTHER_SYNCS_MAX * usual_ms:
             return Ailment(
                 Cause.NO_PROGRESS,
                 f"it is behind, and has stored nothing for {_time(wait_ms)}. Check its disk and "

@@ -99,6 +99,7 @@ class HealthMonitor:
         self.announcement = GroupHealth()
         self.distance_ms: float | None = None  # this server's round trip to a majority
         self._peers: dict[int, _Peer] = {}
+        self._ailing_ms: dict[int, int] = {}  # when each server was last found ailing
         self._patience = Patience(thresholds)
         self._fitness = Fitness()
         self._choice = Choice()
@@ -130,13 +131,19 @@ class HealthMonitor:
             self._first_distance_ms = self._latest_distance_ms()
 
     def _learn(self, choice: Choice) -> None:
-        if choice > self._choice:
-            self._choice = choice
-            if choice.server == self._core.server_id:
-                # The operator may just have repaired this server, so its past is forgotten.
-                self._patience.start_afresh()
-                for meter in self.host, self.disk, *(peer.link for peer in self._peers.values()):
-                    meter.forget()
+        if choice <= self._choice:
+            return
+        self._choice = choice
+        # The operator may just have repaired the chosen server, so its past is forgotten.
+        is_own = choice.server == self._core.server_id
+        self._ailing_ms.pop(choice.server, None)
+        for server, peer in self._peers.items():
+            if is_own or server == choice.server:
+                peer.link.forget()
+        if is_own:
+            self._patience.start_afresh()
+            self.host.forget()
+            self.disk.forget()
 
     # ----------------------------------------------------------------- looking
 
@@ -154,7 +161,7 @@ class HealthMonitor:
         status = core.status()
         self._probe(now_ms, met)
         self.evidence = Evidence(self._figures(now_ms), self._waits_ms(status, now_ms))
-        before, self.verdict = self.verdict, judge(self.evidence, self.verdict, self._thresholds)
+        before, self.verdict = self.verdict, self._judge(now_ms)
         if not led_term:
             self.distance_ms = self._distance_ms(core.server_id, self._working(None))
             self._tell_core(())
@@ -167,6 +174,15 @@ class HealthMonitor:
         self._update_announcement(answering)
         if not status.transferring_to:
             self._move(situation, answering, now_ms)
+
+    def _judge(self, now_ms: int) -> dict[int, Ailment]:
+        """The verdict on the figures, and on slow members that have not been well for long."""
+        found = judge(self.evidence, self.verdict, self._thresholds)
+        since_ms, members = now_ms - self._thresholds.recovery_ms, self._core.membership.ids
+        recent_ms = {s: at for s, at in self._ailing_ms.items() if at > since_ms and s in members}
+        self._ailing_ms = recent_ms | dict.fromkeys(found, now_ms)
+        kept = {s: one for s, one in self.verdict.items() if s in recent_ms and not one.is_hung}
+        return kept | found
 
     def _probe(self, now_ms: int, met: Mapping[int, PeerRecord]) -> None:
         if self.disk.is_idle(now_ms):
@@ -297,6 +313,8 @@ class HealthMonitor:
         move = better_leader(situation) if could_elect else None
         if move and self.settings.keeps_leader and move.reason is not Reason.HUNG:
             move = None
+        if move and move.reason is Reason.SLOW and self._ailing_ms[core.server_id] < now_ms:
+            move = None  # this server is recovering
         is_busy = move is not None and self._ports.is_busy()
         if self._patience.is_due(move, now_ms, is_busy=is_busy) and move:
             core.step(TransferLeadership(NOBODYS_TOKEN, move.server))

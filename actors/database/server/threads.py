@@ -119,7 +119,9 @@ class LogThread:
     def _submit(self, task: Task, *, is_sample: bool = False) -> None:
         def timed() -> None:
             self._meter.begin()
-            self._is_sample &= is_sample
+            if not is_sample:
+                self._is_sample = False
+                self._meter.expect_several_syncs()
             task()
 
         self._lane.submit(timed)
