@@ -14,6 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from heapq import merge
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
@@ -67,6 +68,7 @@ class Overlay:
         "_entered",
         "_key_names",
         "_label_names",
+        "_labelled",
         "_labels",
         "_lost",
         "_nodes",
@@ -90,8 +92,10 @@ class Overlay:
         self._nodes, self._relationships = _EntityOverlay(), _EntityOverlay()
         # Maps a node, then a label, to True if the label was added and False if it was removed.
         self._labels: dict[int, dict[str, bool]] = {}
-        # Maps each node that has gained or lost a relationship to its new relationships.
-        self._rewired: dict[int, list[int]] = {}
+        # Maps a label to the nodes that were given it. A node stays listed even if it loses it.
+        self._labelled: dict[str, set[int]] = {}
+        # Maps each node that has gained or lost a relationship to its new ones, by their type.
+        self._rewired: dict[int, dict[str, list[int]]] = {}
         self._lost: dict[int, list[int]] = {}  # node -> its stored relationships that were deleted
         # Maps an index name, then a key, to the entities that the overlay has given that key. An
         # entity stays listed even if its key changes again.
@@ -208,8 +212,10 @@ class Overlay:
     def each_node(self, label: str | None) -> Iterator[int]:
         has = self.has_node if label is None else self.label_test(label)
         changed = self._labels
-        others = (node for node in self._root.each_node(label) if node not in changed)
-        return merge(others, sorted(filter(has, changed)))
+        added = changed.keys() if label is None else self._labelled.get(label, frozenset())
+        stored = self._root.each_node(label)
+        others = (n for n in stored if n not in changed or (n not in added and has(n)))
+        return merge(others, sorted(filter(has, added)))
 
     # topology
 
@@ -227,13 +233,21 @@ class Overlay:
             pair for pair in zip(relationships, neighbours, strict=True) if pair[0] not in deleted
         ]
         gained = self._gained(node, direction, types)
-        if gained:
-            pairs = sorted(pairs + gained, key=lambda pair: self._place(node, direction, pair[0]))
+        pairs += gained
+        if gained and len(pairs) > 1:
+            pairs.sort(key=lambda pair: self._place(node, direction, pair[0]))
         return [pair[0] for pair in pairs], [pair[1] for pair in pairs]
 
     def _gained(self, node: int, direction: str, types: Types) -> list[tuple[int, int]]:
         """The new relationships of a node, each with the node at its other end."""
-        return self._matching(self._rewired[node], node, direction, types)
+        return self._matching(self._new_at(node, types), node, direction, types)
+
+    def _new_at(self, node: int, types: Types) -> Sequence[int]:
+        """The new relationships of some types at a node, in both directions, oldest first."""
+        by_type = self._rewired[node]
+        if types is not None and len(types) == 1:
+            return by_type.get(types[0], ())
+        return sorted(chain.from_iterable(by_type.values()))
 
     def _matching(
         self, relationships: Iterable[int], node: int, direction: str, types: Types
@@ -263,7 +277,9 @@ class Overlay:
         found, looked_at = stored(source, target)
         if source in self._rewired and target in self._rewired:
             found = [each for each in found if each not in self._relationships.deleted]
-            found += [each for each, end in self._gained(source, direction, types) if end == target]
+            new = min(self._new_at(source, types), self._new_at(target, types), key=len)
+            gained = self._matching(new, source, direction, types)
+            found += [each for each, end in gained if end == target]
         return found, looked_at
 
     def node_degree(self, node: int, direction: str, types: Types) -> int:
@@ -355,6 +371,8 @@ class Overlay:
         self.write_set.create_node(node, labels, properties, merged)
         self._nodes.created[node] = None
         self._labels[node] = distinct = dict.fromkeys(labels, True)
+        for label in labels:
+            self._labelled.setdefault(label, set()).add(node)
         self._label_names = _with_names(self._label_names, labels)
         self._note_created(self._nodes, node)
         self.counters.nodes_created += 1
@@ -375,7 +393,7 @@ class Overlay:
         self._relationships.created[new] = (type_name, source, target)
         self._type_names = _with_names(self._type_names, (type_name,))
         for end in {source, target}:
-            self._rewired.setdefault(end, []).append(new)
+            self._rewired.setdefault(end, {}).setdefault(type_name, []).append(new)
         self._note_created(self._relationships, new)
         self.counters.relationships_created += 1
         if properties:
@@ -446,6 +464,7 @@ class Overlay:
             self.counters.labels_removed += had
             return
         self.write_set.add_node_label(node, label)
+        self._labelled.setdefault(label, set()).add(node)
         self._label_names = _with_names(self._label_names, (label,))
         if not had:
             self.counters.labels_added += 1
@@ -453,11 +472,11 @@ class Overlay:
 
     def delete_relationship(self, relationship: int) -> None:
         """Delete a relationship that exists."""
-        _, source, target = self.relationship_entry(relationship)
+        type_name, source, target = self.relationship_entry(relationship)
         for end in {source, target}:
-            gained = self._rewired.setdefault(end, [])
-            if relationship in gained:
-                gained.remove(relationship)
+            gained = self._rewired.setdefault(end, {})
+            if relationship in self._relationships.created:
+                gained[type_name].remove(relationship)
             else:
                 self._lost.setdefault(end, []).append(relationship)
         self._note_deleted(self._relationships, relationship)
@@ -467,7 +486,8 @@ class Overlay:
     def delete_node(self, node: int) -> None:
         """Delete a node that exists and has no relationships."""
         lost = len(self._lost.get(node, ()))
-        if self._rewired.get(node) or self._root.node_degree(node, "both", None) > lost:
+        has_new = any(self._rewired.get(node, {}).values())
+        if has_new or self._root.node_degree(node, "both", None) > lost:
             raise NeedsRootError
         self._labels[node] = {}
         self._note_deleted(self._nodes, node)

@@ -24,7 +24,11 @@ from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.operators.base import Execution, pick
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
-from rayft.graph.cypher.plan.walk import walk
+from rayft.graph.cypher.operators.writes.update import entity_reads
+from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.restricted.view import stored_root
+from rayft.graph.storage.entity_changes import RelationshipDeleted
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.writes.regrouped import in_columns
 from rayft.graph.values.vector import Chunk, Kind
@@ -52,11 +56,14 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
     Returns None, without having written anything, if the operators must run the clause instead.
     """
     writer, context = writer_of(execution), execution.context
-    if writer.counters.nodes_deleted or writer.counters.relationships_deleted:
-        return None  # rows may hold deleted entities, which only operators notice
+    names = write.plan.imports if isinstance(write.plan, p.Apply) else rows.columns
+    read = {name: rows.columns[name] for name in names}
+    has_deleted = writer.counters.nodes_deleted or writer.counters.relationships_deleted
+    if has_deleted and not _are_alive(Chunk(read, rows.length), context):
+        return None  # only the operators notice an entity that an earlier step has deleted
     kinds = tuple(
         (name, vector.kind if vector.kind in ENTITIES else Kind.OBJECT)
-        for name, vector in rows.columns.items()
+        for name, vector in read.items()
     )
     if kinds not in write.programs:
         try:
@@ -66,7 +73,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
     program: _PieceProgram | None = write.programs[kinds]
     if program is None or writer.root.dangling:
         return None
-    columns = [vector.to_list() for vector in rows.columns.values()]
+    columns = [vector.to_list() for vector in read.values()]
     parameters = {**context.parameters, _ROWS: zip(range(rows.length), *columns, strict=True)}
     overlay = Overlay(writer.root, writer.allocator, execution.budget.nested_properties)
     with execution.budget.nested() as limits:
@@ -79,14 +86,33 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
         finally:
             run.end()
     changes, counters = overlay.take_changes()
-    writer.apply(in_columns(writer.root, changes), counters)
+    if counters.relationships_deleted:
+        if context.deleted_relationships is None:
+            context.deleted_relationships = DeletedRelationships(writer.root)
+        deleted = [step.id for step in changes.steps if type(step) is RelationshipDeleted]
+        context.deleted_relationships.add({id: overlay.relationship_entry(id) for id in deleted})
+    is_restricted = stored_root(writer.root) is not writer.root
+    writer.apply(in_columns(writer.root, changes, is_restricted), counters)
     return pick(rows, np.array(origins, dtype=np.int64), chunk_of(program.added, values).columns)
+
+
+def _are_alive(rows: Chunk, context: Context) -> bool:
+    """Whether the rows and the parameters certainly hold no deleted entity."""
+    names = entity_reads(rows, frozenset(rows.columns))
+    if names is None or context.may_hold_entities(frozenset(context.parameters)):
+        return False
+    root = context.root
+    for vector in map(rows.columns.__getitem__, names):
+        alive = root.nodes_alive if vector.kind is Kind.NODE else root.relationships_alive
+        if not alive(vector.data[~vector.null_mask()]).all():
+            return False
+    return True
 
 
 def _generate(write: RowByRow, kinds: dict[str, Kind]) -> _PieceProgram:
     plan = replace(write.plan, input=p.Argument())
-    if has_state(plan) or any(isinstance(node, p.Delete) for node in walk(plan)):
-        raise NotGeneratedError("the plan deletes entities, or keeps state between rows")
+    if has_state(plan):
+        raise NotGeneratedError("the plan keeps state between rows")
     g = new_generator(plan, write.procedures, write.functions)
     origins, values, number = g.assign("[]"), g.assign("[]"), g.local()
     given = {name: Value(g.local(), kind) for name, kind in kinds.items()}

@@ -173,6 +173,8 @@ def _producer_of(plan: p.Plan) -> Producer:
     if is_recheck(plan):
         return _without_recheck
     known = ["rows", "input", "timing", *_KNOWN_FIELDS[type(plan)].split()]
+    if not isinstance(plan, (p.ShortestPath, p.VariableExpand)):
+        known.append("remainder")  # it matters only after an error, at which the run falls back
     others = [field for field in fields(plan) if field.name not in known]
     if any(getattr(plan, field.name) != field.default for field in others):
         return embedded

@@ -31,6 +31,10 @@ class DeletedRelationships:
         sources, targets = self._root.relationship_ends(ids)
         self._buried.append((ids, self._root.relationship_types(ids), sources, targets))
 
+    def add(self, entries: dict[int, tuple[str, int, int]]) -> None:
+        """Remember relationships by their type, source and target. The root need not have them."""
+        self._known.update(entries)
+
     def _find(self, id: int) -> tuple[str, int, int] | None:
         """The type, source and target of a deleted relationship, indexed on first use."""
         for columns in self._buried:

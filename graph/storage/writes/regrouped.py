@@ -34,10 +34,12 @@ from rayft.graph.storage.entity_changes import (
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.write_set import (
+    AddLabel,
     CreateNodes,
     CreateRelationships,
     DeleteNodes,
     DeleteRelationships,
+    RemoveLabel,
     SetNodeProperty,
     SetRelationshipProperty,
     Step,
@@ -56,7 +58,7 @@ CHANGES_MIN = 128
 _ROWS_MIN = 32
 # The same break-even point for unchecked changes. It is lower because they also need validation.
 _UNCHECKED_ROWS_MIN = 8
-_IN_COLUMNS = {NewNode, NewRelationship, NodeValue, RelationshipValue}
+_CREATIONS_AND_VALUES = {NewNode, NewRelationship, NodeValue, RelationshipValue}
 
 _ID, _VALUE, _TYPE = map(attrgetter, ("id", "value", "type"))
 _SOURCE, _TARGET, _PROPERTIES = map(attrgetter, ("source", "target", "properties"))
@@ -74,29 +76,49 @@ def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
         *_settings(SetNodeProperty, kinds[NodeValue], _ROWS_MIN),
         *_settings(SetRelationshipProperty, kinds[RelationshipValue], _ROWS_MIN),
         *labellings,
-        *_deletions(DeleteRelationships, kinds[RelationshipDeleted]),
-        *_deletions(DeleteNodes, kinds[NodeDeleted]),
+        *_deletions(DeleteRelationships, kinds[RelationshipDeleted], _ROWS_MIN),
+        *_deletions(DeleteNodes, kinds[NodeDeleted], _ROWS_MIN),
     ]
 
 
-def in_columns(root: IndexReads, write_set: WriteSet) -> WriteSet:
+def in_columns(root: IndexReads, write_set: WriteSet, is_restricted: bool) -> WriteSet:
     """Regroup an overlay's write set into a few column operations, if that is worthwhile.
 
     A write set with new names is left as it is, since its step order decides the catalog's order.
+    So is one of a restricted user that deletes or changes labels, on which privileges depend.
     """
     kinds, catalog = _by_kind(write_set.steps), (root.label_names, root.type_names, root.key_names)
     names = zip(catalog, map(set, names_in(write_set.steps)), strict=True)
-    if kinds.keys() - _IN_COLUMNS or any(n not in known.ids for known, some in names for n in some):
+    if is_restricted and kinds.keys() - _CREATIONS_AND_VALUES:
+        return write_set
+    if any(name not in known.ids for known, some in names for name in some):
         return write_set
     merged, joined = set(map(id, write_set.merged)), WriteSet(allows_nested=write_set.allows_nested)
+    _drop_short_lived(kinds, merged)
     for kind, grouped in ((NewNode, _node_creations), (NewRelationship, _relationship_creations)):
         joined.steps += grouped([one for one in kinds[kind] if id(one) not in merged], 2)
         steps = [*grouped([one for one in kinds[kind] if id(one) in merged], 2)]
         joined.extend(WriteSet(steps, steps))
     joined.steps += _settings(SetNodeProperty, kinds[NodeValue], 2)
     joined.steps += _settings(SetRelationshipProperty, kinds[RelationshipValue], 2)
+    if kinds[LabelAdded] or kinds[LabelRemoved]:
+        joined.steps += _labellings(write_set.steps)
+    joined.steps += _deletions(DeleteRelationships, kinds[RelationshipDeleted], 2)
+    joined.steps += _deletions(DeleteNodes, kinds[NodeDeleted], 2)
     pays = _UNCHECKED_ROWS_MIN * len(joined.steps) <= len(write_set.steps)
     return joined if pays else write_set
+
+
+def _drop_short_lived(kinds: dict[type, list[Any]], merged: set[int]) -> None:
+    """Leave out the relationships that are both created and deleted.
+
+    Those of MERGE stay, since they cause conflicts. So does the newest, from which every server
+    learns which ids are used.
+    """
+    created = {one.id for one in kinds[NewRelationship][:-1] if id(one) not in merged}
+    if gone := created.intersection(map(_ID, kinds[RelationshipDeleted])):
+        for kind in (NewRelationship, RelationshipValue, RelationshipDeleted):
+            kinds[kind] = [change for change in kinds[kind] if change.id not in gone]
 
 
 def _by_kind(changes: Iterable[Step]) -> dict[type, list[Any]]:
@@ -160,10 +182,23 @@ def _settings(
             yield operation(_array(map(_ID, some)), key, Vector.from_values([*map(_VALUE, some)]))
 
 
+def _labellings(changes: list[Step]) -> Iterator[Step]:
+    """Group the changes of labels. The last change of each node's label decides."""
+    last = {(c.label, c.id): c for c in changes if isinstance(c, LabelAdded | LabelRemoved)}
+    groups: dict[tuple[bool, str], list[int]] = defaultdict(list)
+    for (label, node), change in last.items():
+        groups[type(change) is LabelAdded, label].append(node)
+    for (is_added, label), nodes in groups.items():
+        if len(nodes) == 1:
+            yield last[label, nodes[0]]
+        else:
+            yield (AddLabel if is_added else RemoveLabel)(_array(sorted(nodes)), label)
+
+
 def _deletions(
-    operation: type[DeleteNodes | DeleteRelationships], changes: list[Any]
+    operation: type[DeleteNodes | DeleteRelationships], changes: list[Any], rows_min: int
 ) -> list[Step]:
-    return changes if len(changes) < _ROWS_MIN else [operation(_array(sorted(map(_ID, changes))))]
+    return changes if len(changes) < rows_min else [operation(_array(sorted(map(_ID, changes))))]
 
 
 def _columns(creations: list[Any], keys: list[str]) -> dict[str, Vector]:

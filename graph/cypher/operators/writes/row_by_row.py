@@ -1,7 +1,7 @@
 """Runs a write for one row after another, where each row must see what those before it wrote.
 
 Vectorized operators take hundreds of microseconds for a single row. So a generated function runs
-the rows, in batches (``codegen/pieces.py``). If it abandons a batch, the operators run that batch.
+the rows, in batches (``codegen/pieces.py``). If it abandons a small batch, the operators run it.
 """
 
 from __future__ import annotations
@@ -12,20 +12,18 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.functions.definition import Functions
-from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.base import Execution, slices
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["RowByRow"]
 
-# Fewer rows do not pay for generating a function. This is also the size of the first batch. Later
-# batches double in size, so that an abandoned batch wastes little work.
+# Fewer rows do not pay for generating a function. After an abandoned batch, batches begin again at
+# this size and double, so that the operators get few rows and little work is wasted.
 _ROWS_MIN = 8
-# The maximum batch size. It is small because some reads of an overlay scan all of its changes.
-_ROWS_MAX = 128
-# After this many consecutive abandoned batches, the operators run the rest of the chunk.
-_FAILURES_MAX = 2
+# The maximum batch size. Each batch pays for one write of every column that it changes.
+_ROWS_MAX = 1_024
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,18 +46,18 @@ class RowByRow:
         ``one_row`` runs a single row on the operators, where generated code is not used.
         """
         generated = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
-        start, size, failures = 0, _ROWS_MIN, 0
+        start, size, skipped = 0, _ROWS_MAX, _ROWS_MIN
         while start < chunk.length:
-            piece, found = chunk.slice(start, start + size), None
-            start += size
-            if generated is not None and failures < _FAILURES_MAX:
-                found = generated(self, execution, piece)
+            piece = chunk.slice(start, start + size)
+            found = None if generated is None else generated(self, execution, piece)
             if found is not None:
-                size, failures = min(2 * size, _ROWS_MAX), 0
+                start, size, skipped = start + size, min(2 * size, _ROWS_MAX), _ROWS_MIN
                 if found.length:
                     yield found
                 continue
-            size, failures = _ROWS_MIN, failures + 1
-            for row in range(piece.length):
-                execution.budget.check()
-                yield from one_row(execution, piece.slice(row, row + 1))
+            if size == _ROWS_MIN:  # the operators take twice as many rows after each failure
+                for row in slices(chunk.slice(start, start + skipped), 1):
+                    execution.budget.check()
+                    yield from one_row(execution, row)
+                start, skipped = start + skipped, 2 * skipped
+            size = _ROWS_MIN

@@ -1,0 +1,121 @@
+"""A batch of rows leaves the same graph as the same rows sent one by one, in few steps."""
+
+from __future__ import annotations
+
+from functools import cache
+from random import Random
+
+import pytest
+from engine_support import Graph, plain
+
+from rayft.graph.cypher.codegen import NEVER, Policy
+from rayft.graph.engine import Engine
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.write_set import Counters
+
+# No whole statement is generated, so that the operators run, and hand on pieces of their rows.
+_PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
+_SCHEMA = (
+    "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE",
+    "CREATE INDEX FOR (n:N) ON (n.size)",
+    "UNWIND range(0, 5) AS i CREATE (:N {id: i, size: 1})-[:OF]->(:Group {id: i})",
+)
+_LAST = (
+    "MERGE (v:N {id: x.a}) CREATE (e:Click {i: x.i}) WITH v, e, x "
+    "OPTIONAL MATCH (v)-[l:LAST]->(old) DELETE l CREATE (v)-[:LAST {i: x.i}]->(e) "
+)
+# Statements that mean the same for a batch and for its single rows.
+_JOBS = {
+    "maps": "MERGE (n:N {id: x.a}) ON CREATE SET n.first = x.i SET n += x.fields, n.seen = x.i",
+    "replaced": "MERGE (n:N {id: x.a}) SET n = x.fields, n.id = x.a",
+    "links": "MERGE (a:N {id: x.a}) MERGE (b:N {id: x.b}) MERGE (a)-[l:R]->(b) SET l += x.fields",
+    "counters": "MERGE (a:N {id: x.a}) ON CREATE SET a.n = 1 ON MATCH SET a.n = a.n + 1",
+    "newer wins": "CALL (x) { MERGE (n:N {id: x.a}) "
+    "WITH n WHERE coalesce(n.version, -1) < x.i - x.b SET n += x.fields, n.version = x.i - x.b }",
+    "timeline": f"CALL (x) {{ {_LAST} WITH e, old WHERE old IS NOT NULL "
+    "CREATE (old)-[:THEN]->(e) }",
+    "returns deleted": f"CALL (x) {{ {_LAST} RETURN l }} RETURN x.i, type(l), startNode(l).id",
+    "changes": "CALL (x) { MERGE (n:N {id: x.a}) SET n += x.fields "
+    "FOREACH (_ IN CASE WHEN x.i % 4 = 0 THEN [1] END | DETACH DELETE n) }",
+    "moves": "CALL (x) { MERGE (n:N {id: x.a}) WITH n, x OPTIONAL MATCH (n)-[o:OF]->() DELETE o "
+    "MERGE (g:Group {id: x.b % 6}) MERGE (n)-[:OF]->(g) }",
+    "replaces nodes": "CALL (x) { OPTIONAL MATCH (n:N {id: x.a}) DETACH DELETE n "
+    "CREATE (m:N {id: x.a}) SET m += x.fields MERGE (b:N {id: x.b}) CREATE (m)-[:R]->(b) }",
+    "labels": "CALL (x) { OPTIONAL MATCH (c:Current) REMOVE c:Current SET c:Old "
+    "MERGE (n:N {id: x.a}) SET n:Current REMOVE n:Old }",
+    "bound nodes": "MATCH (g:Group {id: x.b % 6}) CALL (g, x) { OPTIONAL MATCH (g)-->(s:State) "
+    "DETACH DELETE s CREATE (g)-[:HAS]->(:State {i: x.i}) }",
+}
+
+
+@cache
+def _engine(in_pieces):
+    engine = Engine()
+    engine.code_generation = _PIECES if in_pieces else NEVER
+    return engine
+
+
+def _rows(seed, count):
+    rng = Random(seed)
+    values = {"size": [1, 1.0, 2, None], "name": ["a", "b", "é"], "tags": [[], ["a"], [1, 2.5]]}
+    return [
+        {
+            "i": i,
+            "a": rng.randrange(12),
+            "b": rng.randrange(12),
+            "fields": {key: rng.choice(some) for key, some in values.items() if rng.random() < 0.7},
+        }
+        for i in range(count)
+    ]
+
+
+def _sent(job, rows, size, in_pieces):
+    graph, counters, answers = Graph(*_SCHEMA), Counters(), []
+    graph.engine = _engine(in_pieces)
+    for start in range(0, len(rows), size):
+        result = graph.result(
+            f"UNWIND $rows AS x {_JOBS[job]}", {"rows": rows[start : start + size]}
+        )
+        counters.add(result.counters)
+        answers += result.rows()
+    return graph, counters, answers
+
+
+def _contents(graph):
+    rows = graph.run(
+        "MATCH (a) OPTIONAL MATCH (a)-[r]->(b) RETURN coll.sort(labels(a)), type(r), "
+        "[x IN [a, r, b] | apoc.map.sortedProperties(x)]"
+    )
+    indexed = graph.column("MATCH (n:N) WHERE n.size = 1 RETURN n.id ORDER BY n.id")
+    return sorted(map(repr, plain(rows))), indexed
+
+
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("job", _JOBS)
+def test_a_batch_writes_what_its_rows_write_one_by_one(job, seed):
+    rows = _rows(seed, 30 * seed)
+    expected, counters, answers = _sent(job, rows, 1, in_pieces=False)
+    for size in (13, len(rows) // 2):
+        graph, counted, answered = _sent(job, rows, size, in_pieces=True)
+        assert _contents(graph) == _contents(expected)
+        assert answered == answers
+        if "CALL" not in _JOBS[job]:  # a batch does not count removals of its own values
+            counted.properties_set = counters.properties_set
+        assert counted == counters
+        assert digest(graph.replayed()) == graph.digest()
+
+
+@pytest.mark.parametrize("job", [job for job in _JOBS if "CALL" in _JOBS[job]])
+def test_rows_that_depend_on_each_other_are_logged_in_few_steps(job):
+    graph, _, _ = _sent(job, _rows(3, 400), 200, in_pieces=True)
+    assert len(graph.log[-1].steps) < 30
+
+
+def test_a_later_piece_notices_an_entity_that_an_earlier_one_deleted():
+    graph = Graph(*_SCHEMA, chunk_rows=8)
+    graph.engine = _engine(True)
+    error = graph.error(
+        "MATCH (n:N {id: 0}) UNWIND range(1, 16) AS i CALL (n, i) { CREATE (:Copy {size: n.size}) "
+        "WITH n WHERE i = 8 DETACH DELETE n }"
+    )
+    assert error.code == "Neo.ClientError.Statement.EntityNotFound"
