@@ -236,7 +236,8 @@ class _TopHitsSearch:
         frequent = ascending[count:][ascending[count:] == ascending[:-count]]
         if not len(frequent):
             return np.ones(len(ids), np.bool_)
-        is_copy = frequent.take(frequent.searchsorted(fingerprints), mode="clip") == fingerprints
+        nearest_frequent = frequent.take(frequent.searchsorted(fingerprints), mode="clip")
+        is_copy: BoolArray = nearest_frequent == fingerprints
         copies = np.flatnonzero(is_copy)
         copies = copies[ids[copies].argsort(kind="stable")]
         copies = copies[self._visible(ids[copies])]
