@@ -17,16 +17,17 @@ from rayft.actors.tools.transfer.mapping.graph_types import GraphTypes
 from rayft.actors.tools.transfer.mapping.model import Reference
 from rayft.actors.tools.transfer.mapping.options import NODES, column_in
 from rayft.actors.tools.transfer.sources.catalog import Relation
-from rayft.actors.tools.transfer.sources.cells import DECIMAL, FLAG, GEOMETRY, SourceType
+from rayft.actors.tools.transfer.sources.cells import DECIMAL, FLAG, SourceType
 from rayft.actors.tools.transfer.sources.sql_tables import SqlTable
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
+from rayft.actors.tools.transfer.tables.csv_columns import GEOMETRY, NATIVE
 from rayft.actors.tools.transfer.tables.table import ForeignKey
 
 __all__ = ["Declarations"]
 
 # The label, subject and key properties of the nodes that a foreign key refers to.
 _Target = tuple[str, names.Words, tuple[str, ...]]
-_HEXADECIMAL: Final = "v STARTS WITH '0'"
+# The hexadecimal EWKB of a shape that is converted today. Curves have higher numbers.
+_HEXADECIMAL: Final = "v =~ '010[1-7].*'"
 # Releases up to 0.7.0 gave some columns other types. Each entry maps a source type and today's
 # column type to a condition that such a value ``v`` meets, and to the column type that keeps it.
 _FORMER_TYPES: Final = {
@@ -35,7 +36,7 @@ _FORMER_TYPES: Final = {
     (DECIMAL, "string"): ("v IS :: INTEGER NOT NULL", NATIVE),
     (FLAG, "long"): ("v IS :: BOOLEAN NOT NULL", NATIVE),
     (GEOMETRY, "point"): (_HEXADECIMAL, "string"),
-    (GEOMETRY, NATIVE): (_HEXADECIMAL, "string"),
+    (GEOMETRY, GEOMETRY): (_HEXADECIMAL, "string"),
 }
 
 
@@ -180,7 +181,7 @@ def _column_type(table: SqlTable, name: str, source: SourceType) -> str:
     """The one type for all values of a column; empty if the column needs no choice."""
     if source.name == FLAG:
         return "long" if int in table.value_types(name) else "boolean"
-    if source.name == GEOMETRY and not source.is_array:
+    if source.name == GEOMETRY:
         return table.column_types[name]
     if source.name != DECIMAL or (source.is_array and source.is_whole):
         return ""

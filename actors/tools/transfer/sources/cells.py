@@ -22,6 +22,7 @@ import numpy as np
 from rayft.actors.tools.data_frames.arrow_values import array_cells, array_values
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.transfer.sources.geometry import WGS84, read_geometry
+from rayft.actors.tools.transfer.tables.csv_columns import GEOMETRY
 from rayft.actors.tools.transfer.tables.native_values import native_value
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, JSON, parse_scalar
 from rayft.graph.storage.base.keys import INT64_MAX, INT64_MIN, is_nested
@@ -31,7 +32,6 @@ __all__ = [
     "DECIMAL",
     "EMBEDDING",
     "FLAG",
-    "GEOMETRY",
     "OTHER",
     "TIME_SPAN",
     "CellReader",
@@ -43,7 +43,6 @@ DECIMAL: Final = "decimal"
 BYTES: Final = "bytes"  # binary data as hexadecimal text with the prefix \x
 FLAG: Final = "flag"  # an integer whose 0 and 1 are Booleans
 TIME_SPAN: Final = "time span"  # a time of day, or a duration if negative or 24 hours or more
-GEOMETRY: Final = "geometry"  # a value of PostGIS, as hexadecimal EWKB
 # A list of floats. As text, it is a JSON array, or little-endian 32-bit floats in hexadecimal.
 EMBEDDING: Final = "embedding"
 OTHER: Final = "other"  # the graph has no such type
@@ -113,6 +112,8 @@ class CellReader:
             array, name = array.cast(arrow.string()), _FLOAT_DECIMAL
         elif name == FLAG and wanted == "long":
             name = DECIMAL
+        elif name == GEOMETRY and wanted not in (GEOMETRY, "point"):
+            name = OTHER  # mappings of 0.7.0 have the type native, and keep the hexadecimal text
         is_text = arrow.types.is_string(array.type)
         if not is_text and "decimal" in str(array.type):
             return array_values(array, lambda leaf: list(self.cells(leaf)))

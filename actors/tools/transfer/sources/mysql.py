@@ -6,6 +6,7 @@ with the values that Python lacks, such as the date 0000-00-00.
 
 from __future__ import annotations
 
+import re
 import ssl
 from collections.abc import Iterator, Sequence
 from itertools import groupby
@@ -52,6 +53,7 @@ _TYPES: Final = {
     "JSON": ("{}", JSON),
     "GEOMETRY": ("ST_AsText({})", OTHER),
 }
+_TEXT_TYPES: Final = re.compile(r"(char|varchar|\w*text|enum|set)\b")
 _VECTOR_CODE: Final = 242  # the type VECTOR of MySQL 9, for which PyMySQL has no name
 _SNAPSHOT: Final = (
     "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
@@ -174,6 +176,8 @@ class MysqlConnection:
             # MariaDB sends a vector as bytes, and only its catalog tells it from a VARBINARY.
             if code == _VECTOR_CODE or type_text.startswith("vector("):
                 sql, kind = "HEX({})", EMBEDDING
+            elif _TEXT_TYPES.match(type_text):  # the protocol has the same codes for binary data
+                kind = "string"
             source_type = SourceType(kind, is_whole=kind == DECIMAL and not scale)
             is_required = relation.is_table and allows_null == "NO"
             cell = sql.format(f"q.{_quoted(name)}")

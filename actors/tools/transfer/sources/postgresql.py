@@ -26,11 +26,11 @@ from rayft.actors.tools.transfer.sources.cells import (
     BYTES,
     DECIMAL,
     EMBEDDING,
-    GEOMETRY,
     OTHER,
     SourceType,
 )
 from rayft.actors.tools.transfer.sources.sql_tables import OTHER_SCHEMAS
+from rayft.actors.tools.transfer.tables.csv_columns import GEOMETRY
 from rayft.actors.tools.transfer.tables.table import ForeignKey
 from rayft.actors.tools.transfer.typed_text import JSON
 

@@ -13,9 +13,9 @@ from typing import Any, Final, Protocol
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.sources.address import SourceAddress, reading
 from rayft.actors.tools.transfer.sources.catalog import Relation, SelectedColumn, link_tables
-from rayft.actors.tools.transfer.sources.cells import DECIMAL, GEOMETRY
+from rayft.actors.tools.transfer.sources.cells import DECIMAL
 from rayft.actors.tools.transfer.sources.spool import Spool, SpooledTable
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE
+from rayft.actors.tools.transfer.tables.csv_columns import GEOMETRY
 from rayft.actors.tools.transfer.tables.table import Table
 
 __all__ = [
@@ -71,7 +71,7 @@ class SqlTable(SpooledTable):
         self.foreign_keys = tuple(sorted(keys, key=lambda key: len(key.columns)))
         for name, kind in types.items():
             if kind.name == GEOMETRY:
-                self.column_types[name] = "point" if kind.is_point else NATIVE
+                self.column_types[name] = "point" if kind.is_point else GEOMETRY
             elif kind.name == DECIMAL and not (kind.is_array or self.may_be_whole(name)):
                 self.column_types[name] = "double"
 

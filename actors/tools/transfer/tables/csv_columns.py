@@ -40,9 +40,10 @@ from rayft.graph.values.temporal.vector_parse import parsed_cells
 from rayft.graph.values.temporal.wide_dates import WideDate
 from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["ESCAPED", "NATIVE", "ImportColumn", "is_type", "parse_header"]
+__all__ = ["ESCAPED", "GEOMETRY", "NATIVE", "ImportColumn", "is_type", "parse_header"]
 
 NATIVE: Final = "native"  # a pseudo-type: each cell keeps the type that it has in its file
+GEOMETRY: Final = "geometry"  # a pseudo-type: a point, or the well-known text of another shape
 ROLES: Final = frozenset({"ID", "LABEL", "START_ID", "END_ID", "TYPE", "IGNORE"})
 # An empty marker column. It says that the file's text may be escaped with an apostrophe or
 # backslashes.
@@ -151,6 +152,8 @@ class ImportColumn:
 
     def value(self, cell: Any, nested: bool = False) -> Any:
         """Parse a cell. Raises ``ValueError`` if it is not of the column's type."""
+        if self.type == GEOMETRY:  # the source's reader has converted the cell
+            return cell
         if self.keeps_misfits:
             return self._value_or_misfit(cell, nested)
         if not isinstance(cell, str):
@@ -333,7 +336,7 @@ def _column(text: str, file: str, reading: TextConventions) -> ImportColumn:
 
 def is_type(text: str) -> bool:
     """Whether ``text`` names a type that a column of a header can have."""
-    return text == NATIVE or text.partition("{")[0].removesuffix("[]") in TYPES
+    return text in (NATIVE, GEOMETRY) or text.partition("{")[0].removesuffix("[]") in TYPES
 
 
 def _option(options: str | None, name: str) -> str:

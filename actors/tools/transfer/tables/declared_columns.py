@@ -14,7 +14,7 @@ from math import inf
 from typing import Any, Final
 
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
-from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
+from rayft.actors.tools.transfer.tables.csv_columns import GEOMETRY, NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.native_values import native_value
 from rayft.actors.tools.transfer.typed_text import JSON, split_list
 from rayft.graph.values.vector import Kind, Vector
@@ -30,6 +30,8 @@ _PLAIN_MEMBERS: Final[dict[str, type]] = {"double": float, "long": int, "string"
 
 def with_declared_type(column: ImportColumn, wanted: str) -> ImportColumn:
     """Return a column that converts its cells to ``wanted``, such as ``long`` or ``date[]``."""
+    if column.type == GEOMETRY:  # as a string, it would be the source's hexadecimal text
+        return column
     given = {field.name: getattr(column, field.name) for field in fields(ImportColumn)}
     member_type = wanted.removesuffix("[]") if wanted.endswith("[]") else ""
     declared = _DeclaredColumn(**given, member_type=member_type, has_integers=column.type == "long")

@@ -324,9 +324,11 @@ def test_a_geometry_is_a_point_or_well_known_text(db, source):
     source.run(f"""CREATE TABLE places (id int PRIMARY KEY, spot refcursor);
         INSERT INTO places VALUES (1, '{point}'), (2, '010200000000000000');
         UPDATE pg_type SET typname = 'geometry' WHERE typname = 'refcursor'""")
-    db.import_files(source.address)
+    db.import_files(source.address, save_mapping="m.yaml")
+    db.import_files(mapping="m.yaml")
     found = rows(db, "MATCH (n) RETURN n.id, n.spot")
     assert found == [[1, WGS84Point((13.4, 52.5))], [2, "LINESTRING EMPTY"]]
-    db.query("MATCH (n {id: 1}) SET n.spot = $point", {"point": point})  # as 0.7.0 stored it
-    db.refresh_files(source.address)
+    edit(lambda tables, _: tables["places"]["columns"].update(spot="native"))  # as 0.7.0 saved it
+    db.refresh_files(mapping="m.yaml")
+    assert is_unchanged(db.refresh_files(source.address))
     assert rows(db, "MATCH (n {id: 1}) RETURN n.spot") == [[point]]
