@@ -17,6 +17,7 @@ __all__ = [
     "Position",
     "ignored",
     "no_effect",
+    "unknown_in_condition",
     "wrong_dimensions",
 ]
 
@@ -70,6 +71,18 @@ def ignored(command: str, why: str) -> Notification:
         "01000",
         f"warn: {why}",
     )
+
+
+def unknown_in_condition(entity: str, key: str, database: str) -> Notification:
+    """The warning that no ``entity``, such as "node :Doc", has the property of a privilege."""
+    where = f" in the database '{database}'" if database else ""
+    why = (
+        f"No {entity}{where} has the property `{key}`, so the privilege's condition cannot tell "
+        "them apart, and a denial by its value hides nothing. Is it misspelled? If it is a foreign "
+        "key of an imported table, import it with --keep-column."
+    )
+    code, title = "Statement.UnknownPropertyKeyWarning", "A privilege tests an unknown property."
+    return Notification(code, title, why, "UNRECOGNIZED", "01N52", f"warn: {why}")
 
 
 VECTOR_NOT_INDEXED = "Schema.VectorNotIndexed"

@@ -31,6 +31,7 @@ from rayft.actors.database.gateway.commands import (
 )
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.procedures import call_procedures
+from rayft.actors.database.gateway.commands.property_rules import unknown_properties
 from rayft.actors.database.gateway.commands.tables import Table, plan_summary, select
 from rayft.actors.database.gateway.session.events import Execute
 from rayft.actors.database.gateway.session.failures import RequestFailed
@@ -52,7 +53,7 @@ from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.server_tables import SHOWN_COLUMNS, parameter_of
 from rayft.graph.errors import GraphError
-from rayft.graph.notifications import ignored
+from rayft.graph.notifications import Notification, ignored
 from rayft.graph.rights import Right
 
 __all__ = ["FUNCTIONS", "execute"]
@@ -118,8 +119,7 @@ async def _execute(context: CommandContext) -> Reply | requests.Statement:
         table_reply, dialect=dialect, qid=statement.qid, database=context.step.shown_database
     )
     summary = _summary(context)
-    if isinstance(action, c.NoEffect) and action.remark:
-        remarks = (ignored(command.name, action.remark),)
+    if remarks := await _notifications(context):
         summary |= ending(dialect, OMITTED, wanted(remarks, statement.notifications))
     if table is None:
         return reply(([], []), more=summary | _SYSTEM_UPDATE)
@@ -131,6 +131,15 @@ async def _execute(context: CommandContext) -> Reply | requests.Statement:
         return reply(table, more=summary)
     rows = table[1] if command.mode is Mode.PROFILE else []
     return reply((table[0], rows), more=summary | plan_summary(command, table))
+
+
+async def _notifications(context: CommandContext) -> tuple[Notification, ...]:
+    command = context.step.command
+    if isinstance(command.action, c.NoEffect) and command.action.remark:
+        return (ignored(command.name, command.action.remark),)
+    if isinstance(command.action, c.ChangePrivileges):
+        return await unknown_properties(context, command.action)
+    return ()
 
 
 def _summary(context: CommandContext) -> dict[str, Any]:

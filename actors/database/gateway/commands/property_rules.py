@@ -1,25 +1,39 @@
-"""Converts the conditions of property-based privileges between Cypher and their stored form."""
+"""Converts the conditions of property-based privileges between Cypher and their stored form.
+
+It also warns of a condition whose property the graph lacks.
+"""
 
 from __future__ import annotations
 
+import asyncio
+from contextlib import suppress
+from itertools import islice, product
 from typing import Any, Final
 
 from rayft.actors.base import formats
 from rayft.actors.database.auth.roles import RolePrivilege
+from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.group_survey import serving_groups
+from rayft.actors.database.gateway.cluster.publishing import FAILURES
 from rayft.actors.database.gateway.commands.context import CommandContext
 from rayft.actors.database.gateway.commands.tables import run_engine
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replies import Status
 from rayft.graph.cypher.syntax.commands import ChangePrivileges
-from rayft.graph.cypher.syntax.literals import cypher_name, literal
+from rayft.graph.cypher.syntax.literals import cypher_name, literal, quoted_name
 from rayft.graph.cypher.syntax.privileges import NODE
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.notifications import Notification, unknown_in_condition
 from rayft.graph.property_conditions import ROLES, USERNAME, PropertyCondition, operand_of
 
-__all__ = ["pattern_text", "stored_condition"]
+__all__ = ["pattern_text", "stored_condition", "unknown_properties"]
 
 # The size limit of the value in a condition. It is needed because every server holds all privileges
 # in memory, and in the head of each snapshot.
 _OPERAND_BYTES_MAX: Final = 16_384
+# The search for a condition's property only serves a warning, so it is given up at these limits.
+_SEARCH_SECONDS_MAX: Final = 2
+_SEARCHES_MAX: Final = 16
 _TEXTS: Final = {
     "IS NULL": "{property} IS NULL",
     "HAS": "{value} IN {property}",
@@ -56,6 +70,49 @@ async def stored_condition(context: CommandContext, action: ChangePrivileges) ->
             " list among several privileges, or compare with roles()."
         )
     return PropertyCondition(written.key, written.operator, operand, written.negated).encode()
+
+
+async def unknown_properties(
+    context: CommandContext, action: ChangePrivileges
+) -> tuple[Notification, ...]:
+    """Warn of each label or type on which no entity has the property that a new condition tests.
+
+    A privilege for all graphs or the home graph is checked on the session's database.
+    """
+    if action.condition is None or action.verb.startswith("REVOKE"):
+        return ()
+    key, is_node = action.condition.key, NODE in action.elements
+    current = "" if context.step.shown_database == "system" else context.step.shown_database
+    databases = [*map(context.string, action.databases)] or [current]
+    names = [*map(context.string, action.names)] or [""]
+    found = []
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_SEARCH_SECONDS_MAX):
+            for database, name in islice(product(databases, names), _SEARCHES_MAX):
+                owner = f":{quoted_name(name)}" if name else ""
+                pattern = f"(x{owner})" if is_node else f"()-[x{owner}]->()"
+                query = f"MATCH {pattern} WHERE x.{quoted_name(key)} IS NOT NULL RETURN 1 LIMIT 1"
+                if await _finds_nothing(context.caller.as_cluster(0), database, query):
+                    entity = f"{'node' if is_node else 'relationship'} {owner}".strip()
+                    found.append(unknown_in_condition(entity, key, database))
+    return tuple(found)
+
+
+async def _finds_nothing(cluster: Caller, database: str, query: str) -> bool:
+    """Whether a query has no rows. False if it cannot be run, as in a stopped database."""
+    request = requests.Begin(
+        statement=requests.Statement(query),
+        autocommit=True,
+        database=database,
+        read_only=True,
+        staleness_ms_max=0,
+        timeout_ms=1000 * _SEARCH_SECONDS_MAX,
+    )
+    with suppress(*FAILURES):
+        router = (await cluster.in_group_of(database)).router
+        reply = (await router.run(router.delivery.read(cluster.client, request))).reply
+        return reply.status is Status.DONE and not reply.rows
+    return False
 
 
 def _check(operator: str, value: Any) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from rayft.actors.tools.transfer.mapping import names
@@ -28,6 +29,7 @@ __all__ = ["Declarations"]
 _Target = tuple[str, names.Words, tuple[str, ...]]
 # The hexadecimal EWKB of a shape that is converted today. Curves have higher numbers.
 _HEXADECIMAL: Final = "v =~ '010[1-7].*'"
+_WHOLE_FLOAT: Final = "CASE WHEN v IS :: FLOAT NOT NULL THEN v = floor(v) END"
 # Releases up to 0.7.0 gave some columns other types. Each entry maps a source type and today's
 # column type to a condition that such a value ``v`` meets, and to the column type that keeps it.
 _FORMER_TYPES: Final = {
@@ -58,6 +60,14 @@ class Declarations:
         """Whether the catalog says what a table is, so that no question about it is needed."""
         table = self._tables.get(draft)
         return table is not None and table.relation.is_table and self.have_foreign_keys
+
+    def notes_on_guess(self, draft: MappingDraft, column: str) -> list[str]:
+        """Point out a foreign key that was guessed although the database declares others."""
+        note = (
+            f"{column!r} is not declared as a foreign key, but is named like one and becomes a "
+            f"relationship; --reference {column}=none prevents that"
+        )
+        return [note] if self.is_complete(draft) else []
 
     def set_names(self) -> None:
         """Give tables the names that they have in the graph, and no label of another table."""
@@ -160,21 +170,30 @@ class Declarations:
         """Give each column of numbers or geometries one type, unless the graph has another."""
         if (table := self._tables.get(draft)) is None:
             return
-        columns, of_nodes = draft.profile.columns, draft.kind == NODES
-        owner = draft.label if of_nodes else draft.type
+        columns = draft.profile.columns
         for name, _, source, _ in table.selected:
             if name in flagged or not (kind := _column_type(table, name, source)):
                 continue
-            # Decimals with a declared fraction have always been floats.
-            was_other = source.name != DECIMAL or source.is_whole or source.has_any_scale
-            condition, keeping = _FORMER_TYPES.get((source.name, kind), ("", ""))
-            if condition and was_other and owner and self._graph:
-                stored = columns[name].name
-                if self._graph.has_values(owner, stored, condition, of_nodes=of_nodes):
-                    kind = keeping
+            kind = self._former_type(draft, columns[name].name, source, kind) or kind
             table.column_types[name] = kind
             # An array that no list can hold stays JSON text.
             columns[name] = replace(columns[name], type=kind, keeps_misfits=kind.endswith("[]"))
+
+    def _former_type(self, draft: MappingDraft, name: str, source: SourceType, kind: str) -> str:
+        """The type that keeps a property as an earlier release has stored it; empty if none has."""
+        table, of_nodes = self._tables[draft], draft.kind == NODES
+        owner = draft.label if of_nodes else draft.type
+        has_fraction = source.name == DECIMAL and not (source.is_whole or source.has_any_scale)
+        if has_fraction or not (owner and self._graph and (source.name, kind) in _FORMER_TYPES):
+            return ""
+        condition, former = _FORMER_TYPES[source.name, kind]
+        has_values = partial(self._graph.has_values, owner, name, of_nodes=of_nodes)
+        ends = [table.catalog.get(key.table) for key in table.relation.foreign_keys]
+        is_recent = any(one and one.is_recorded for one in ([table.relation] if of_nodes else ends))
+        # If a recent import has stored 25 as 25.0, an integer among them comes from a user's write.
+        if is_recent and kind == "double" and has_values(_WHOLE_FLOAT):
+            return ""
+        return former if has_values(condition) else ""
 
 
 def _column_type(table: SqlTable, name: str, source: SourceType) -> str:

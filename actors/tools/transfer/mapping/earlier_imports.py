@@ -59,6 +59,7 @@ def recognize_tables(
     for relation, labels in recorded.items():
         wanted = names.label_of(usual.get(relation, ()))
         relation.label = wanted if wanted in labels else labels[0]
+        relation.is_recorded = True
     matches = [match for one in relations for match in _matches(graph, one, usual.get(one))]
     support: Counter[tuple[str, names.Words]] = Counter()
     for match in matches:

@@ -431,6 +431,8 @@ class _Proposer:
                 unique = [n for n in unique if n == others[0] or n in named]
                 unique += profile.row_numbers[:1]
             natural = draft.natural_key(self._others(draft))
+            if self._declared.is_complete(draft):  # today's values do not make a column a key
+                natural = ""
             for name in dict.fromkeys([*draft.key[: len(draft.key) == 1], *unique]):
                 is_key = draft.key == (name,) or name == natural
                 space, stored = draft.space if is_key else None, profile.columns[name].name
@@ -503,6 +505,7 @@ class _Proposer:
                 # that target by id.
                 if target.is_key or not self._has_id_of(draft, target):
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
+                    draft.profile.notes += self._declared.notes_on_guess(draft, column)
             elif verdict.candidates and not self._declared.is_complete(draft):
                 candidates = [t for t in verdict.candidates if not evidence.contradicts(t)]
                 is_foreign = not all(map(evidence.is_own, verdict.candidates))

@@ -41,6 +41,7 @@ class Relation:
     # The label and the relationship type under which an earlier import has stored its rows.
     label: str = ""
     relationship_type: str = ""
+    is_recorded: bool = False  # whether that import has recorded the table, as 0.7.0 did not
 
     @property
     def qualified_name(self) -> str:

@@ -71,10 +71,14 @@ _COLUMNS: Final = """
 SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = DATABASE()
 ORDER BY table_name, ordinal_position
 """
+_UNIQUE_KEYS: Final = """
+SELECT table_name, index_name, column_name FROM information_schema.statistics
+WHERE table_schema = DATABASE() AND non_unique = 0 ORDER BY table_name, index_name, seq_in_index
+"""
 _KEYS: Final = """
 SELECT table_name, constraint_name, referenced_table_name, column_name, referenced_column_name
 FROM information_schema.key_column_usage WHERE table_schema = DATABASE()
-  AND (referenced_table_schema IS NULL OR referenced_table_schema = DATABASE())
+  AND (constraint_name = 'PRIMARY' OR referenced_table_schema = DATABASE())
 ORDER BY table_name, constraint_name, ordinal_position
 """
 
@@ -140,13 +144,15 @@ class MysqlConnection:
         for name, rows in groupby(self._rows(_COLUMNS), lambda row: row[0]):
             if name in found:
                 found[name].column_names = [column for _, column in rows]
-        for (name, constraint, other), rows in groupby(self._rows(_KEYS), lambda row: row[:3]):
+        for (name, _, other), rows in groupby(self._rows(_KEYS), lambda row: row[:3]):
             columns, key = zip(*(row[3:] for row in rows), strict=True)
             if name in found and other:
                 found[name].foreign_keys.append(ForeignKey(columns, other, key))
-            elif name in found and constraint == "PRIMARY":
-                found[name].primary_key = columns
             elif name in found:
+                found[name].primary_key = columns
+        for (name, _), rows in groupby(self._rows(_UNIQUE_KEYS), lambda row: row[:2]):
+            columns = tuple(row[2] for row in rows)
+            if name in found and all(columns):  # an expression in a key has no name
                 found[name].unique_keys.append(columns)
         return list(found.values())
 

@@ -210,3 +210,23 @@ def test_a_backup_keeps_a_condition_where_an_older_release_cannot_skip_it():
     saved = encode_access(Users([], {"staff": UserRole([grant])}))
     assert "roles" not in json.loads(saved)
     assert list(decode_access(saved).roles["staff"].privileges) == [grant]
+
+
+@pytest.mark.parametrize(
+    ("rule", "warnings"),
+    [
+        ("neo4j FOR (n:Doc) WHERE n.team <> 'a'", []),
+        ("neo4j FOR ()-[n:SELF]-() WHERE n.team <> 'a'", []),
+        ("neo4j FOR (n:Doc) WHERE n.taem <> 'a'", ["No node :`Doc` in the database 'neo4j'"]),
+        ("* FOR ()-[n]-() WHERE n.taem = 'a'", ["No relationship has the property `taem`"]),
+        ("shop, neo4j FOR (n:Secret) WHERE n.of = 'a'", ["in the database 'neo4j'"]),
+    ],
+)
+def test_a_condition_on_a_property_that_the_label_lacks_gets_a_warning(site, rule, warnings):
+    name = new_user(site)
+    with site.driver("ada").session(database="system") as session:
+        denied = session.run(f"DENY TRAVERSE ON GRAPH {rule} TO {name}").consume()
+        revoked = session.run(f"REVOKE TRAVERSE ON GRAPH {rule} FROM {name}").consume()
+    texts = [one.status_description for one in denied.gql_status_objects if one.is_notification]
+    assert len(texts) == len(warnings) and all(map(str.__contains__, texts, warnings))
+    assert not any(one.is_notification for one in revoked.gql_status_objects)

@@ -166,6 +166,16 @@ def test_a_composite_foreign_key_may_include_another(db, source, way):
     assert rows(db, "MATCH (t:Task)-->(p)-->(:Tenant) RETURN t.id, p.id") == [[8, 5]]
 
 
+def test_values_that_are_unique_today_make_no_key(db, source):
+    source.run("""CREATE TABLE products (code int PRIMARY KEY, sku text NOT NULL UNIQUE);
+        CREATE TABLE views (sku text REFERENCES products (sku), seconds int);
+        INSERT INTO products VALUES (1, 'a'), (2, 'b'); INSERT INTO views VALUES ('a', 5)""")
+    db.import_files(source.address, save_mapping="m.yaml")
+    source.run("INSERT INTO views VALUES ('a', 6)")
+    db.refresh_files(mapping="m.yaml")
+    assert rows(db, "MATCH (a)-->(b) RETURN a.seconds, b.code") == [[5, 1], [6, 1]]
+
+
 def test_a_kept_foreign_key_stays_kept(db, source):
     source.run(SHOP)
     assert "keep_column=" in str(db.import_files(source.address, keep_column="customer_id"))
@@ -314,6 +324,9 @@ def test_a_column_has_one_type_unless_the_graph_has_others(db, source):
     expected = [[1, 25.0, "1", [1.0], 3], [2, 0.5, str(10**20), [0.5], 4]]
     assert repr(rows(db, values)) == repr(expected)
     assert is_unchanged(db.refresh_files(source.address))
+    db.query("MATCH (n {id: 2}) SET n.price = 7")
+    db.refresh_files(source.address)
+    assert repr(rows(db, values)) == repr(expected)
     db.query("MATCH (n {id: 1}) SET n += {price: 25, wide: 1, rates: [1]}")  # as 0.7.0 stored them
     assert is_unchanged(db.refresh_files(source.address))
 
