@@ -60,6 +60,7 @@ _NUMBERS: dict[int, tuple[Callable[..., tuple[Any, ...]], int]] = {
 }
 # The low two bits of a sized marker give the width of its size: 1, 2 or 4 bytes.
 _STRINGS = (0xD0, 0xD1, 0xD2)
+_STRING_8 = 0xD0
 _BYTES = (0xCC, 0xCD, 0xCE)
 _LISTS = (0xD4, 0xD5, 0xD6)
 _MAPS = (0xD8, 0xD9, 0xDA)
@@ -335,24 +336,36 @@ def _unpack_map(
     """Decode a map. For a repeated key the last value wins, as it does in drivers."""
     reading.take(count, 2 * count, at, depth)
     entries: dict[str, Any] = {}
-    below = depth - 1
+    end, below = reading.end, depth - 1
     for _ in range(count):
         marker = data[at]
         if marker >> 4 == 8:
             start = at + 1
             at += marker - 0x7F
         elif marker in _STRINGS:
-            start, at = _sized(data, at + 1, marker, reading.end)
+            start, at = _sized(data, at + 1, marker, end)
         else:
             raise PackStreamError(f"a map key at byte {at} is not a string (marker {marker:02x})")
         # Read the value's marker before decoding the key, so that a truncated key raises IndexError
         # and not a decoding error.
         marker = data[at]
         key = data[start:at].decode()
-        if marker in _NUMBERS:
+        # The usual values of a row are decoded here, which saves up to four calls for each.
+        if marker >> 4 == 8 and (stop := at + marker - 0x7F) <= end:
+            entries[key] = data[at + 1 : stop].decode()
+            at = stop
+        elif marker == _STRING_8 and (stop := at + 2 + data[at + 1]) <= end:
+            entries[key] = data[at + 2 : stop].decode()
+            at = stop
+        elif marker < 0x80:
+            entries[key] = marker
+            at += 1
+        elif marker in _NUMBERS:
             read, length = _NUMBERS[marker]
             (entries[key],) = read(data, at)
             at += length
+        elif marker >> 4 == 10:
+            entries[key], at = _unpack_map(data, at + 1, marker & 15, below, reading)
         else:
             entries[key], at = _unpack(data, at, below, reading)
     return entries, at
@@ -428,8 +441,19 @@ def _skip_entries(data: bytes, at: int, count: int, depth: int, reading: _Unpack
             at = _skip_string(data, at + 1, marker, end)
         else:
             raise PackStreamError(f"a map key at byte {at} is not a string (marker {marker:02x})")
-        length = _FIXED[data[at]]
-        at = at + length if length else _skip(data, at, below, reading)
+        marker = data[at]
+        if length := _FIXED[marker]:
+            at += length
+        elif (marker >> 4 == 8 and data[at + 1 : (stop := at + marker - 0x7F)].isascii()) or (
+            marker == _STRING_8
+            and (stop := at + 2 + data[at + 1]) <= end
+            and data[at + 2 : stop].isascii()
+        ):
+            at = stop
+        elif marker >> 4 == 10:
+            at = _skip_entries(data, at + 1, marker & 15, below, reading)
+        else:
+            at = _skip(data, at, below, reading)
     return at
 
 

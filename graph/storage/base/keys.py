@@ -105,6 +105,7 @@ def _structured_key(value: Any) -> Key | None:
 
 _NUMBERS = frozenset([int, float])
 _FLOATS = frozenset([float])
+_STRINGS = frozenset([str])
 _NEVER_IN_ARRAYS = frozenset([dict, list, tuple, type(None)])
 _ZONED_OR_LOCAL = frozenset([DateTime, Time])
 _SCALARS = (Date, DateTime, Time, Duration, Point, NumberVector, UUID, bytes, bytearray)
@@ -208,6 +209,9 @@ def _property_list(values: Sequence[Any]) -> Sequence[Any]:
         raise _too_large(f"a list of {len(values)} elements")
     classes = set(map(type, values))
     if classes == _FLOATS:  # a fast path for embeddings
+        return values
+    is_short_text = classes == _STRINGS and sum(map(len, values)) <= VALUE_BYTES_MAX
+    if is_short_text and all(map(str.isascii, values)):
         return values
     for element in values:
         if element is None:

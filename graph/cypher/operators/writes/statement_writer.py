@@ -33,6 +33,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
 )
 from rayft.graph.storage.writes.growth import growth_bytes
+from rayft.graph.storage.writes.unchanged import without_unchanged
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.nested.float_lists import packed_lists
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
@@ -56,6 +57,7 @@ class StatementWriter:
 
     __slots__ = (
         "_budget",
+        "_new_ids",
         "allocator",
         "applied",
         "counters",
@@ -66,6 +68,7 @@ class StatementWriter:
 
     def __init__(self, root: Root, allocator: IdAllocator, budget: Budget) -> None:
         self._budget = budget
+        self._new_ids = stored_root(root).next_node_id, stored_root(root).next_relationship_id
         self.root = root
         self.allocator = allocator
         self.write_set = WriteSet()
@@ -103,6 +106,15 @@ class StatementWriter:
             ) from error
         self.counters.add(counted if counters is None else counters)
         self.write_set.extend(step)
+
+    def update(self, step: WriteSet) -> None:
+        """Like ``apply``, but values that are already stored may be counted without a write."""
+        left_out = 0
+        # A restricted user needs the privilege for every value, and must learn no hidden one.
+        if step.entity_changes is None and stored_root(self.root) is self.root:
+            step, left_out = without_unchanged(self.root, step, self._new_ids)
+        self.apply(step)
+        self.counters.properties_set += left_out
 
 
 def writer_of(execution: Execution) -> StatementWriter:

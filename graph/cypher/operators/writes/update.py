@@ -110,13 +110,13 @@ class UpdateItems:
         pending, is_given = writer.new_step(), execution.context.may_hold_entities(self.parameters)
         for step in self.steps:
             if not pending.empty and (step.looks or (is_given and not step.is_joined)):
-                writer.apply(pending)
+                writer.update(pending)
                 pending = writer.new_step()
             subject = step.subject.evaluate(chunk, execution.context)
             for kind, rows, ids in _subjects(subject):
                 part = chunk if rows is None else chunk.take(rows, len(rows))
                 _add(step, kind, ids, part, execution, pending)
-        writer.apply(pending)
+        writer.update(pending)
 
     # ----------------------------------------------------------------- waves
 

@@ -119,3 +119,40 @@ def test_a_later_piece_notices_an_entity_that_an_earlier_one_deleted():
         "WITH n WHERE i = 8 DETACH DELETE n }"
     )
     assert error.code == "Neo.ClientError.Statement.EntityNotFound"
+
+
+_UPSERT = "UNWIND $rows AS x MERGE (n:N {id: x.id}) SET n += x.fields"
+_RECORD = {"size": 1, "zero": 0.0, "on": True, "name": "a", "list": [1], "vector": [0.5] * 8}
+
+
+def _resent(changed):
+    """Send 64 records twice. ``changed`` has the fields that then differ in the second record."""
+    graph = Graph(*_SCHEMA)
+    rows = [{"id": i, "fields": _RECORD} for i in range(10, 74)]
+    graph.run(_UPSERT, rows=rows)
+    rows[1:2] = [{"id": 11, "fields": _RECORD | fields} for fields in changed]
+    result = graph.result(_UPSERT, {"rows": rows})
+    assert digest(graph.replayed()) == graph.digest()
+    return graph, result.counters
+
+
+def test_unchanged_values_are_counted_and_conflict_but_are_not_logged():
+    graph, counters = _resent([{}])
+    assert counters.properties_set == 64 * len(_RECORD)
+    assert graph.log[-1].rows == len(graph.log[-1].footprint().nodes) == 64
+
+
+@pytest.mark.parametrize(
+    "changed",
+    [
+        [{"size": 1.0, "zero": -0.0, "on": 1, "name": "b", "list": [1.0], "vector": [0.25] * 8}],
+        [{"size": True, "zero": 0, "list": [True], "vector": [0.5] * 9}],
+        [{"size": 2, "name": "b"}, {}],
+        [{}, {"size": 2, "name": "b"}],
+    ],
+)
+def test_a_value_that_is_only_equal_or_comes_later_is_written(changed):
+    graph, counters = _resent(changed)
+    stored = graph.value("MATCH (n:N {id: 11}) RETURN properties(n)")
+    assert repr(stored) == repr({"id": 11} | _RECORD | changed[-1])
+    assert counters.properties_set == (63 + len(changed)) * len(_RECORD)

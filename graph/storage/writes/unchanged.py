@@ -1,0 +1,131 @@
+"""Leaves out of a bulk write the values that the graph already has.
+
+Pipelines send whole records again and again, of which few fields differ. Every server would log,
+store and index each of those values once more.
+
+Each entity keeps at least one of its values in the write set. So the write conflicts with the same
+transactions as before, and ``SET n.x = n.x`` still locks a node.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.cdc.change_log import OFF
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import SetNodeProperty, SetRelationshipProperty, Step, WriteSet
+from rayft.graph.values.nested.float_lists import FloatLists, packed_lists
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, Vector
+
+__all__ = ["without_unchanged"]
+
+_Setting = SetNodeProperty | SetRelationshipProperty
+# Reading a column of fewer rows costs more than writing it again.
+_ROWS_MIN = 32
+# The old values of a column are read only if at least half of so many rows are unchanged.
+_SAMPLE_ROWS = 16
+
+
+def without_unchanged(root: Root, step: WriteSet, new_ids: tuple[int, int]) -> tuple[WriteSet, int]:
+    """Return a write set with the same effect on ``root``, and the number of values left out.
+
+    ``new_ids`` are the node id and the relationship id from which entities are probably new. Their
+    values are not worth comparing.
+    """
+    # Triggers and change capture derive their events from the cells that a write set names.
+    if root.changes.mode != OFF or root.triggers.active:
+        return step, 0
+    keys = [each.key for each in step.steps if hasattr(each, "key")]
+    if len(set(keys)) < len(keys):  # then the order of the steps matters
+        return step, 0
+    steps: list[Step] = step.steps.copy()
+    for kind, first in zip((SetNodeProperty, SetRelationshipProperty), new_ids, strict=True):
+        settings = {at: each for at, each in enumerate(steps) if isinstance(each, kind)}
+        for at, thinned in zip(settings, _thinned(root, [*settings.values()], first), strict=True):
+            steps[at] = thinned
+    steps = [each for each in steps if not isinstance(each, _Setting) or len(each.ids)]
+    thin = replace(step, steps=steps)
+    return (thin, left_out) if (left_out := step.rows - thin.rows) else (step, 0)
+
+
+def _thinned(root: Root, settings: list[_Setting], first_new: int) -> list[_Setting]:
+    """Drop the unchanged rows from the settings of one kind of entity."""
+    same = [_unchanged_rows(root, each, first_new) for each in settings]
+    if not any(map(np.any, same)):
+        return settings
+    pairs = list(zip(settings, same, strict=True))
+    written = np.concatenate([each.ids[~mask] for each, mask in pairs])
+    # An entity without any change keeps one value: a number, if possible.
+    for each, mask in sorted(pairs, key=lambda pair: not pair[0].values.typed):
+        kept = mask & ~among(each.ids, distinct(written))
+        mask &= ~kept
+        written = np.append(written, each.ids[kept])
+    return [
+        replace(each, ids=each.ids[~mask], values=each.values.take(np.flatnonzero(~mask)))
+        if mask.any()
+        else each
+        for each, mask in pairs
+    ]
+
+
+def _unchanged_rows(root: Root, setting: _Setting, first_new: int) -> BoolArray:
+    """Return a mask of the rows whose value is certainly the stored one, and is not null."""
+    ids, same = setting.ids, np.zeros(len(setting.ids), np.bool_)
+    if len(rows := np.flatnonzero(ids < first_new)) < _ROWS_MIN:
+        return same
+    read = root.node_property if type(setting) is SetNodeProperty else root.relationship_property
+
+    def compared(some: IntArray) -> BoolArray:
+        return _are_identical(read(ids[some], setting.key), setting.values.take(some))
+
+    with suppress(CorruptionError):  # a damaged value may still be overwritten
+        sample = compared(rows[:: len(rows) // _SAMPLE_ROWS])
+        if 2 * np.count_nonzero(sample) >= len(sample):
+            for start in range(0, len(rows), CHUNK_ROWS):
+                some = rows[start : start + CHUNK_ROWS]
+                same[some] = compared(some)
+            # If an entity gets another value, too, the last of its rows must still win.
+            same &= ~among(ids, distinct(ids[~same]))
+            return same
+    return np.zeros_like(same)
+
+
+def _are_identical(old: Vector, new: Vector) -> BoolArray:
+    """Compare values more strictly than Cypher does: 1 is not 1.0, and 0.0 is not -0.0."""
+    same: BoolArray = np.zeros(len(new), np.bool_)
+    if isinstance(new, FloatLists):
+        stored = packed_lists(old)
+        is_full = stored is not None and stored.present is None and new.present is None
+        if stored is not None and is_full and stored.width == new.width:
+            same[:] = (_bits(stored.matrix) == _bits(new.matrix)).all(axis=1)
+    elif old.typed and old.kind is new.kind:
+        same = (
+            _bits(old.data) == _bits(new.data) if new.kind is Kind.FLOAT else old.data == new.data
+        )
+        same &= ~old.null_mask() & ~new.null_mask()
+    elif old.kind is new.kind is Kind.STRING:
+        same = (old.data == new.data) & ~new.null_mask()
+    elif not isinstance(new, TemporalVector):
+        same[:] = list(map(_is_identical, old.to_list(), new.to_list()))
+    return same
+
+
+def _bits(floats: npt.NDArray[Any]) -> IntArray:
+    return floats.astype(np.float64).view(np.int64)
+
+
+def _is_identical(old: Any, new: Any) -> bool:
+    kind = type(new)
+    if type(old) is not kind or old != new:
+        return False
+    if kind is list:
+        return all(map(_is_identical, old, new))
+    return kind is str or kind is int or kind is bool or (kind is float and new != 0.0)
