@@ -185,7 +185,8 @@ def _least_of_each(keys: IntArray, ranks: FloatArray) -> IntArray:
     ranks, is_first = ranks.take(order), np.diff(keys.take(order), prepend=-1) != 0
     groups = is_first.cumsum() - 1
     least = (ranks == np.fmin.reduceat(ranks, is_first.nonzero()[0]).take(groups)).nonzero()[0]
-    return order.take(least[np.diff(groups.take(least), prepend=-1) != 0])
+    firsts: IntArray = order.take(least[np.diff(groups.take(least), prepend=-1) != 0])
+    return firsts
 
 
 def _largest(values: FloatArray | None) -> float:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 import numpy as np
@@ -146,7 +146,7 @@ class Fold:
     first: Numbers
     terms: Numbers
     last: Numbers | None = None
-    formula: Formula | None = None
+    formula: Formula | None = field(default=None, kw_only=True)
 
     def neutral(self, count: int) -> Numbers:
         """An array of ``count`` copies of the operator's identity element."""

@@ -226,7 +226,13 @@ FORMS = [
     "BOUND MATCH p = (a)-[:R*]-(b) UNWIND tail(nodes(p)) AS n RETURN DISTINCT a.id, n.id",
     f"{PAIRS} WHERE a.id = $a OR b.id = $b MATCH PATTERN RETURN a.id, b.id, min(length(p)) AS x",
     f"{ROUTE} RETURN min({COST}) AS v",
-    *["MATCH (b:N {id: $b}) MATCH PATTERN RETURN a.id, AGGREGATE AS x"] * 2,
+    "MATCH (b:N {id: $b}) MATCH PATTERN RETURN a.id, AGGREGATE AS x",
+    "MATCH (a:N {id: $a}) MATCH PATTERN UNWIND nodes(p) AS n RETURN n.id, count(*) AS x",
+    *[
+        f"{start} MATCH PATTERN RETURN a.id, b.id, {best}(reduce(s = 0.1, e IN r | {body})) AS x"
+        for start in ("MATCH (a:N {id: $a})", "MATCH (b:N {id: $b})")
+        for best, body in (("min", "s + e.real + e.chance"), ("max", "s * e.chance / 3"))
+    ],
     f"{ROUTE} RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE CONDITION RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE {COST} < 3 ENDING",

@@ -181,6 +181,12 @@ def test_any_linear_fold_is_summed_without_listing(start, body):
     assert rows(layers(24, 2, 50.0), text, 200) == [(24.0,)]
 
 
+def test_a_sum_of_divided_floats_needs_no_listing():
+    graph = graph_of([(i, i + 1, w) for i in range(30) for w in (0.0, 2.0**i)])
+    text = f"MATCH p = (:N {{id: 0}})-[:R*]->(:N {{id: 30}}) RETURN avg({KM} / 2)"
+    assert rows(graph, text, 200) == [((2**30 - 1) / 4,)]
+
+
 @pytest.mark.parametrize(("weight", "total"), [(50, 0), (150, 14), (25.0, 0.875)])
 def test_a_division_of_integers_is_no_product(weight, total):
     text = "MATCH (:N {id: 0})-[r:R*]->() RETURN sum(reduce(x = 1, e IN r | x * e.w / 100))"
@@ -195,6 +201,7 @@ def test_a_division_of_integers_is_no_product(weight, total):
         "all(n IN nodes(p) WHERE 1 = size([m IN nodes(p) WHERE m = n]))",
         "none(n IN nodes(p) WHERE size([m IN nodes(p) WHERE m = n]) > 1)",
         "size(apoc.coll.toSet(nodes(p))) = size(nodes(p))",
+        "size(coll.distinct(nodes(p))) = length(p) + 1",
         "NOT apoc.coll.containsDuplicates(nodes(p))",
     ],
 )

@@ -4,6 +4,7 @@
 A few values decide the plan, however:
 
 * 0 and 1 in a comparison with a count of matches or elements, which tests for existence;
+* the 1 of ``size(...) = length(p) + 1``, which may test that a path repeats no node;
 * small positions in a list, and the bounds of a ``range`` that an iteration runs over. They show
   that a condition is about the ends or the consecutive steps of a path;
 * strings that are compared with ``type(r)`` or sought in ``labels(n)``, which are label tests.
@@ -84,6 +85,8 @@ def _reads(node: object) -> Iterator[_Read]:
                     yield value, _NONE_OR_ONE
                 elif operator == "=" and _calls(subject, "type"):
                     yield value, None
+                elif operator == "=" and _calls(subject, "size") and isinstance(value, s.Binary):
+                    yield value.right if _calls(value.left, "length") else None, _NONE_OR_ONE
         # Neither a parameter nor a property holds a path.
         case s.Index(subject, index) if not isinstance(subject, (s.Parameter, s.Property)):
             yield from _offsets(index)

@@ -64,17 +64,15 @@ def _occurs_once(test: s.Expression, node: s.Variable, nodes: s.Expression) -> b
     match test:
         case s.Quantifier("single", name, source, same):
             return source == nodes and _compares(same, s.Variable(name), node)
-    is_negated = isinstance(test, s.Unary) and test.operator == "NOT"
-    once = ((">", 1), (">=", 2), ("<>", 1)) if is_negated else (("=", 1), ("<=", 1), ("<", 2))
-    for count, how, number in readings(
-        test.operand if isinstance(test, s.Unary) and is_negated else test
-    ):
+        case s.Unary("NOT", negated):
+            comparisons = [each for each in readings(negated) if each[1] in (">", "<>")]
+        case _:
+            comparisons = [each for each in readings(test) if each[1] in ("=", "<=")]
+    for count, _, number in comparisons:
         match count:
-            case s.FunctionCall(
-                "size", (s.ListComprehension(name, source, s.Expression() as same, None),)
-            ):
-                if source == nodes and _compares(same, s.Variable(name), node):
-                    return any((how, number) == (op, s.Literal(n)) for op, n in once)
+            case s.FunctionCall("size", (s.ListComprehension(name, source, kept, None),)):
+                is_same = kept is not None and _compares(kept, s.Variable(name), node)
+                return is_same and source == nodes and number == s.Literal(1)
     return False
 
 

@@ -192,6 +192,10 @@ class PathUses:
                 if not self._may_be_null:
                     return s.Literal(negated)
                 return s.IsNull(self._column(p.PATH_LENGTH, value), negated)
+            case s.Binary("/", whole, s.Literal(int(divisor))) if type(divisor) is int:
+                # Unlike a division of integers, one of floats may follow the sum over all paths.
+                if _is_float(scope.fold_of(whole)):
+                    return s.Binary("/", self._measured(whole), s.Literal(float(divisor)))
         if (fold := scope.fold_of(value)) is not None:
             if fold == _NODE_COUNT:
                 return s.Binary("+", self._column(p.PATH_LENGTH, value), _ONE)
@@ -204,6 +208,13 @@ class PathUses:
         if fold != p.PATH_LENGTH:
             self._guards[column] = call("coalesce", column, written)
         return column
+
+
+def _is_float(fold: p.PathFold | None) -> bool:
+    """Whether a fold is a sum or product that begins with a Float."""
+    if fold is None or fold.operator not in ("+", "*"):
+        return False
+    return any(isinstance(e, s.Literal) and type(e.value) is float for e in fold.at_source)
 
 
 def with_expressions(step: p.Plan, change: Callable[[s.Expression], s.Expression]) -> p.Plan:

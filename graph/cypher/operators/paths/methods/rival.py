@@ -112,6 +112,7 @@ class Rival:
     def rows(self) -> Iterator[Chunk]:
         """Yield all rows of the listing, after the ``Attempt`` of the method has failed."""
         self._budget.keep(self._held_bytes)  # the failed attempt has released this, too
+        self._count = None
         if self._progress is None or self._kept is None or not self._trails:
             self.give_up()
             yield from self._from_start()
