@@ -22,6 +22,7 @@ from tests.simulation.simulation import (
     run_with_checkpoints,
     run_with_databases,
     run_with_distance,
+    run_with_growing_lease,
     run_with_meetings,
     run_with_readers,
     run_with_witness,
@@ -44,6 +45,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--meetings", action="store_true", help="transactions that wait")
     parser.add_argument("--groups", action="store_true", help="moves and revocations")
     parser.add_argument("--distance", action="store_true", help="long and thin links")
+    parser.add_argument("--leases", action="store_true", help="leases that follow the round trip")
     given = parser.parse_args(arguments)
     show = print if given.trace else None
     if given.seed is not None and given.groups:
@@ -55,6 +57,7 @@ def main(arguments: list[str] | None = None) -> int:
         draw = Swarm.with_readers if given.readers else draw
         draw = Swarm.with_meetings if given.meetings else draw
         draw = Swarm.with_distance if given.distance else draw
+        draw = Swarm.with_growing_lease if given.leases else draw
         return _one(run_seed(given.seed, Options(draw(given.seed) if draw else None, show)))
     run = run_with_databases if given.databases else run_with_witness if given.witness else run_seed
     run = run_with_checkpoints if given.checkpoints else run
@@ -63,6 +66,7 @@ def main(arguments: list[str] | None = None) -> int:
     run = run_with_meetings if given.meetings else run
     run = run_with_groups if given.groups else run
     run = run_with_distance if given.distance else run
+    run = run_with_growing_lease if given.leases else run
     return _many(run, given.first, given.seeds, given.jobs)
 
 

@@ -335,6 +335,7 @@ class Checks:
         self._looked_at[process] = entries
         if core.role is Role.LEADER:
             self._leader(process, core)
+            self._lease(process, core)
         if log.commit_index > self.committed_index:
             self._commits(core)
             for host in self.world.hosts.values():
@@ -352,6 +353,19 @@ class Checks:
         self.world.trace.note(
             "loop", core.server_id, core.role.name, core.term, log.commit_index, log.last_index
         )
+
+    def _lease(self, process: Process, core: RaftCore) -> None:
+        """While a leader has a lease, a majority may not vote. A server that is down does not."""
+        if process.assembly.leased_index() < 0:
+            return
+        voters = core.membership.voters
+        others = (host.process for host in self.world.hosts.values() if host.id in voters)
+        running = [one.assembly for one in others if one and one is not process and one.alive]
+        free = [
+            one.core.server_id for one in running if one.core._state.promised_until_ms <= one.now_ms
+        ]
+        if len(voters) - len(free) < majority(len(voters)):
+            fail("Unbacked lease", f"server {core.server_id} has a lease, but {free} may vote")
 
     def _leader(self, process: Process, core: RaftCore) -> None:
         """Election Safety, Leader Completeness, Leader Append-Only, commitment."""

@@ -63,7 +63,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
-from tests.simulation import link_mutations, lock_mutations, reader_mutations
+from tests.simulation import lease_mutations, link_mutations, lock_mutations, reader_mutations
 from tests.simulation.groups import mutations as group_mutations
 from tests.simulation.groups.run import run_with_groups
 from tests.simulation.process import Process
@@ -75,6 +75,7 @@ from tests.simulation.simulation import (
     run_with_damage,
     run_with_databases,
     run_with_distance,
+    run_with_growing_lease,
     run_with_meetings,
     run_with_readers,
     run_with_stalls,
@@ -842,6 +843,10 @@ _ALL = (
     *(
         Mutation(patch, str(patch.__doc__), "locks with read refreshing", run=run_with_meetings)
         for patch in lock_mutations.PATCHES
+    ),
+    *(
+        Mutation(patch, str(patch.__doc__), "dissertation, 6.4.1", run=run_with_growing_lease)
+        for patch in lease_mutations.PATCHES
     ),
     *(
         Mutation(patch, str(patch.__doc__), "any replica that serves reads", run=run_with_readers)

@@ -205,6 +205,7 @@ class Process:
             digest_seconds=0.05,
             newest_format=host.newest_format,
             read_lease_ms=swarm.read_lease_ms,
+            read_lease_max_ms=swarm.read_lease_max_ms,
             queries=QuerySettings(readers=swarm.readers),
             group=self.world.group,
         )

@@ -55,6 +55,7 @@ __all__ = [
     "run_with_damage",
     "run_with_databases",
     "run_with_distance",
+    "run_with_growing_lease",
     "run_with_log_damage",
     "run_with_meetings",
     "run_with_stalls",
@@ -412,6 +413,11 @@ def run_with_databases(seed: int) -> Result:
 def run_with_distance(seed: int) -> Result:
     """Run a seed on long and thin links."""
     return run_seed(seed, Options(swarm=Swarm.with_distance(seed)))
+
+
+def run_with_growing_lease(seed: int) -> Result:
+    """Run a seed with a read lease that follows the round trip."""
+    return run_seed(seed, Options(swarm=Swarm.with_growing_lease(seed)))
 
 
 def run_with_meetings(seed: int) -> Result:

@@ -102,6 +102,7 @@ class Swarm:
     request_timeout_ms: int
     # How long followers elect nobody else after a round of reads; for clocks that run evenly.
     read_lease_ms: int = 0
+    read_lease_max_ms: int = 0  # up to which the lease follows the round trip
     # Servers begin in the last release's format, and are upgraded one by one when they start again.
     upgrades: bool = False
     # The last of the servers is a witness.
@@ -228,6 +229,22 @@ class Swarm:
         """As that seed draws it, with slow and hung servers. Every third seed has a witness."""
         swarm = cls.draw(Random(seed)) if seed % 3 else cls.with_witness(seed)
         return replace(swarm, upgrades=False, ailments=True)
+
+    @classmethod
+    def with_growing_lease(cls, seed: int) -> Swarm:
+        """With even clocks, distant hosts, a lease that follows their round trip, and restarts."""
+        swarm = cls.draw(Random(seed))
+        faults = dict.fromkeys((*swarm.faults, "kill", "isolated leader", "false notice"))
+        timeout_ms = swarm.election_timeout_min_ms
+        return replace(
+            swarm,
+            faults=tuple(name for name in faults if name not in ("clock freeze", "clock jump")),
+            skew=min(swarm.skew, EVEN_SKEW),
+            restart_us=5_000,
+            round_trip_us=timeout_ms * 1_000 // 5,
+            read_lease_ms=timeout_ms // 15,
+            read_lease_max_ms=timeout_ms * 3 // 4,
+        )
 
     @classmethod
     def with_stalls(cls, seed: int) -> Swarm:

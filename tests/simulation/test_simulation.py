@@ -24,6 +24,7 @@ from tests.simulation.simulation import (
     run_with_branches,
     run_with_checkpoints,
     run_with_distance,
+    run_with_growing_lease,
     run_with_log_damage,
     run_with_readers,
     run_with_witness,
@@ -75,6 +76,12 @@ def test_seeds_at_a_distance(processes: Any) -> None:
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("loads") for result in results)
+
+
+@pytest.mark.extended
+def test_seeds_with_a_growing_lease(processes: Any) -> None:
+    for result in processes.imap(run_with_growing_lease, range(2)):
+        assert result.failure is None, report(result)
 
 
 @pytest.mark.extended

@@ -45,14 +45,14 @@ def bench(request):
 
 
 def test_increments_of_one_node_are_replicated_side_by_side(bench):
-    begun = [bench.open("CREATE (:Order {chance: rand()})") for _ in range(2)]
+    begun = [bench.open("CREATE (:Order {chance: rand()})") for _ in range(12)]
     statements, commits = [bench.send(one, INCREMENT) for one in begun], []
     for place, one in enumerate(begun):
         assert sum(map(bench.is_answered, statements)) == place + 1
         commits.append(bench.propose_commit(one))
     assert not any(map(bench.is_answered, commits))
-    assert list(map(bench.answer, commits)) == [[]] * 2
-    assert bench.do("MATCH (o:Order), (n:N {id: 1}) RETURN count(o), n.x") == [[2, 2]]
+    assert list(map(bench.answer, commits)) == [[]] * 12
+    assert bench.do("MATCH (o:Order), (n:N {id: 1}) RETURN count(o), n.x") == [[12, 12]]
     assert not bench.leader.database.locks.are_used
 
 
