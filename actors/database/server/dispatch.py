@@ -67,6 +67,10 @@ from rayft.graph.storage.store import Root
 
 __all__ = ["Dispatcher"]
 
+# The size up to which an autocommit statement is prepared in the lane of requests. Decoding its
+# parameters then takes a few milliseconds.
+_PREPARED_HERE_BYTES_MAX = 64 * 1024
+
 _PACKER = Packer()
 _STATE_GONE = (
     "The snapshot of this read is no longer kept. It is kept for as long as a query may run "
@@ -162,14 +166,22 @@ class Dispatcher:
 
     def _begin(self, context: RequestContext) -> None:
         self._transactions.open(context)
+        request = context.request_as(requests.Begin)
+        if request.autocommit and request.size > _PREPARED_HERE_BYTES_MAX:
+            self._read(context, self._begin_large)
+            return
         then = self._begin_late if context.bound_in == UNBOUND else self._way_of(context)
         if then is None:
             self._write(context)
         else:
             self._read(context, then)
 
+    def _begin_large(self, context: RequestContext, view: View) -> None:
+        """Prepare a large statement in a query thread, so that other requests need not wait."""
+        self._executor.scheduler.long(partial(self._begin_late, view=view), context)
+
     def _begin_late(self, context: RequestContext, view: View) -> None:
-        """Continue a transaction whose database was unknown until this server caught up.
+        """Continue a transaction that is large, or whose database was unknown until now.
 
         Any thread may call this.
         """
