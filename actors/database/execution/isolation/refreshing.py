@@ -27,6 +27,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum, auto
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -40,6 +41,7 @@ from rayft.actors.database.execution.failures import transaction_gone
 from rayft.actors.database.execution.isolation.conflicts import graph_replaced, write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.recording import Recording
+from rayft.actors.database.execution.isolation.turns import Turns
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.stages import Event
 
@@ -73,6 +75,21 @@ class Refresher:
     ) -> None:
         self._restart = restart
         self._after_pending = after_pending
+        self._turns = Turns()
+
+    def has_turn(self, context: RequestContext, resume: Task) -> bool:
+        """Return whether a write may run now (``turns.py``), or else call ``resume`` later."""
+        transaction, keys = context.transaction, self._turns.keys(context)
+        assert transaction is not None, "it is set up"
+        if not keys or transaction in context.database.locks:
+            return True
+        self._turns.note_turn(context)
+        # The last holder of the turn has released it before its write was committed.
+        after_commit = partial(self._after_pending, resume)
+        transaction.on(Event.WAIT)
+        if _lock(transaction, KeySet(keys), after_commit):
+            after_commit()
+        return False
 
     def advance(
         self, context: RequestContext, recording: Recording, resume: Task, short: bool
@@ -85,9 +102,12 @@ class Refresher:
         assert transaction is not None and transaction.view is not None and write is not None
         if short and not (type(write.entities) is set and type(write.unique) is set):
             return Next.LONG_LANE
-        if not write.is_locked and not _lock(transaction, write, resume):
-            context.moves = 0
-            return Next.WAIT
+        if not write.is_locked:
+            write.is_locked = True
+            keys = KeySet(write.entities, write.unique, self._turns.keys(context))
+            if not _lock(transaction, keys, resume):
+                context.moves = 0
+                return Next.WAIT
         view, newest = transaction.view, database.leader_view
         if newest is None or newest.term != view.term:
             raise transaction_gone()
@@ -107,9 +127,11 @@ class Refresher:
         if not transaction.statements:
             # A first statement with outside effects (such as LOAD CSV) may run again only if it
             # wrote few entities, and the conflict is on one of them.
-            keys = write.entities
-            if not (type(keys) is set and database.conflicts.conflict(view.version, keys)):
+            own = write.entities
+            if not (type(own) is set and database.conflicts.conflict(view.version, own)):
                 recording.check_movable()
+            if not short:
+                self._turns.note_repetition(context, write)
             self._restart(transaction)
         elif not database.conflicts.reaches(view.version):
             # The graph may have been replaced by now.
@@ -162,10 +184,9 @@ def _move_ahead(context: RequestContext, recording: Recording) -> bool:
     return True
 
 
-def _lock(transaction: OpenTransaction, write: Unanswered, resume: Task) -> bool:
+def _lock(transaction: OpenTransaction, keys: KeySet, resume: Task) -> bool:
     """Ask for the locks of a statement, and return whether it has them already."""
-    keys, locks = KeySet(write.entities, write.unique), transaction.database.locks
-    write.is_locked = True
+    locks = transaction.database.locks
     if not (keys or transaction in locks):
         return True
     is_granted = locks.acquire(transaction, keys, resume)

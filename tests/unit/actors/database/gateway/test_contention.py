@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+import traceback
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -12,6 +13,8 @@ from bolt_cluster import BoltCluster
 from neo4j.exceptions import TransientError
 
 from rayft.actors.base import limits
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.isolation.recording import Recording
 
 CLIENTS = 60
 
@@ -61,6 +64,48 @@ def test_many_clients_increment_one_counter(driver: neo4j.Driver, ending: str) -
         seen = [x for answer in clients.map(increment, range(CLIENTS)) for x in answer]
     assert sorted(seen) == (list(range(1, CLIENTS + 1)) if ending else [])
     assert driver.execute_query("MATCH (c:Counter) RETURN c.x").records[0][0] == CLIENTS
+
+
+def test_overlapping_batches_take_turns_instead_of_running_twice(driver, monkeypatch) -> None:
+    runs, run, batches = [], Recording.run, 24
+
+    def counted(*arguments):
+        result = run(*arguments)
+        runs.extend([result] * (result is not None))
+        return result
+
+    def send(_: int) -> None:
+        driver.execute_query(
+            "UNWIND $ids AS id MATCH (c:Counter {id: id}) SET c.x = c.x + 1 RETURN min(c.x)",
+            ids=list(range(2_000)),
+        )
+
+    driver.execute_query("UNWIND range(0, 1999) AS id CREATE (:Counter {id: id, x: 0})")
+    monkeypatch.setattr(Recording, "run", counted)
+    with ThreadPoolExecutor(4) as writers:
+        list(writers.map(send, range(batches)))
+    assert len(runs) <= batches + 6
+    assert driver.execute_query("MATCH (c:Counter) RETURN DISTINCT c.x").records == [(batches,)]
+
+
+@pytest.mark.parametrize(
+    "clause", ["", "CREATE (:N {i: i})", "CALL (i) { CREATE (:N {i: i}) } IN TRANSACTIONS"]
+)
+def test_a_large_statement_is_decoded_beside_other_requests(driver, monkeypatch, clause) -> None:
+    callers, prepare = [], Executor.prepare
+
+    def noted(*arguments):
+        callers.extend(frame.name for frame in traceback.extract_stack())
+        return prepare(*arguments)
+
+    monkeypatch.setattr(Executor, "prepare", noted)
+    with driver.session() as session:
+        result = session.run(
+            f"UNWIND $texts AS i {clause} RETURN count(*)", texts=["a" * 9_000] * 9
+        )
+        assert result.single()[0] == 9
+        assert result.consume().counters.nodes_created == (9 if clause else 0)
+    assert "_long" in callers
 
 
 def test_two_open_transactions_attach_nodes_to_one_hub(driver: neo4j.Driver) -> None:
