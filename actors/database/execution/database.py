@@ -77,6 +77,7 @@ __all__ = [
     "RemoteDatabase",
     "ServerDatabase",
     "View",
+    "not_available",
     "open_graph",
     "owner_of",
 ]
@@ -111,6 +112,22 @@ class ProposedGraph(Struct, frozen=True):
     root: Root
     version: int
     undo_count: int  # the database's ``undo_count`` at the time of the proposal
+
+
+def not_available(record: DatabaseRecord, *, is_dropped: bool) -> GraphError:
+    """The error for a request to a database that is dropped or stopped."""
+    if is_dropped:
+        state = "has been dropped or replaced"
+    elif lost := record.lost_group:
+        state = (
+            f"was lost with group {lost}, and waits for its restore from a backup. Run: rayft "
+            f"restore BACKUPS --lost_group {lost}"
+        )
+    else:
+        state = f"is stopped. START DATABASE `{record.name}` starts it"
+    return GraphError(
+        ErrorText(f"The database '{record.name}' {state}."), code=codes.DATABASE_UNAVAILABLE
+    )
 
 
 def open_graph(
@@ -363,18 +380,7 @@ class ServerDatabase:
         """The error for a request to a database that is dropped, moved or stopped."""
         if self.moved_to is not None:
             return elsewhere(self.moved_to)
-        state = "has been dropped or replaced"
-        if (lost := self.record.lost_group) and not self.dropped:
-            state = (
-                f"was lost with group {lost}, and waits for its restore from a backup. Run: rayft "
-                f"restore BACKUPS --lost_group {lost}"
-            )
-        elif not self.dropped:
-            state = f"is stopped. START DATABASE `{self.name}` starts it"
-        return GraphError(
-            ErrorText(f"The database '{self.name}' {state}."),
-            code=codes.DATABASE_UNAVAILABLE,
-        )
+        return not_available(self.record, is_dropped=self.dropped)
 
     @property
     def is_available(self) -> bool:

@@ -34,7 +34,13 @@ from rayft.actors.database.execution.context import (
     RequestContext,
     Unanswered,
 )
-from rayft.actors.database.execution.database import Databases, RemoteDatabase, ServerDatabase, View
+from rayft.actors.database.execution.database import (
+    Databases,
+    RemoteDatabase,
+    ServerDatabase,
+    View,
+    not_available,
+)
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.failures import (
     failure,
@@ -158,11 +164,17 @@ class Executor:
             has_begun = transaction.view is not None or transaction.stage is not Stage.BLOCKED
             database = transaction.database
             is_backup = type(transaction.request) is Backup
-            # A read-only transaction may finish on its snapshot of a database that has moved away.
-            # The state machine's writer refuses any write.
-            may_end = is_backup or (database.moved_to is not None and not transaction.may_write)
-            if has_begun and not (database.is_available or may_end):
+            if database.is_available or is_backup or not has_begun:
+                continue
+            if database.moved_to is None or transaction.may_write:
                 self.transactions.evict(transaction, database.unavailable)
+                continue
+            # A read-only transaction may finish on its snapshot of a database that has moved away,
+            # while that database is available in its new group.
+            record = directory.numbered((database.parent or database).record.number)
+            if record is None or not record.online:
+                reason = partial(not_available, record or database.record, is_dropped=not record)
+                self.transactions.evict(transaction, reason)
 
     def set_users(self, users: Users, index: int) -> None:
         """Set the users as of a log index, and abort the transactions that have lost a right."""

@@ -252,6 +252,31 @@ def test_an_open_read_ends_on_its_state_and_an_open_write_is_retried(cluster):
     assert cluster.run(VALUES, name) == [[1]]
 
 
+@pytest.mark.parametrize(
+    ("suffix", "ending", "error"),
+    [
+        ("", "DROP DATABASE {}", "dropped"),
+        ("", "CREATE OR REPLACE DATABASE {}", "replaced"),
+        ("", "STOP DATABASE {}", "stopped"),
+        ("@trial", "STOP DATABASE {}", "stopped"),
+    ],
+)
+def test_an_open_read_ends_with_its_database_after_a_move(cluster, suffix, ending, error):
+    name = cluster.create(1)
+    cluster.run("CREATE (:N {i: 1})", name)
+    if suffix:
+        cluster.run(f"CREATE BRANCH trial FROM {name}")
+    options = {"database": name + suffix, "default_access_mode": neo4j.READ_ACCESS}
+    with cluster.client.session(**options) as session:
+        reading = session.begin_transaction()
+        assert reading.run(VALUES).value() == [1]
+        cluster.move(name, 2)
+        assert reading.run(VALUES).value() == [1]
+        cluster.run(ending.format(name))
+        with pytest.raises(Neo4jError, match=error):
+            reading.run(VALUES).value()
+
+
 def test_changes_of_a_frozen_database_are_not_lost(cluster):
     name = cluster.create()
     cluster.run(f"CREATE BRANCH old FROM {name}")
