@@ -11,8 +11,9 @@ import socket
 import subprocess
 import tempfile
 import time
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
+from types import SimpleNamespace
 from urllib.parse import quote
 
 PASSWORD = "s3cr@t/w?rd"
@@ -53,6 +54,13 @@ def _running(command, options, ready, stop):
 @contextmanager
 def postgresql():
     """Yield the address of an empty database."""
+    with postgresql_server() as server:
+        yield server.address
+
+
+@contextmanager
+def postgresql_server():
+    """Yield an object with an ``address``. Its ``crash()`` kills and restarts the server."""
     programs = Path(program("initdb")).resolve().parent
     with _place() as (folder, port, options):
         (folder / "password").write_text(PASSWORD)
@@ -60,8 +68,16 @@ def postgresql():
         subprocess.run([programs / "initdb", *flags], check=True, **options)
         command = [programs / "postgres", "-Ddata", "-h127.0.0.1", f"-p{port}", f"-k{folder}", "-F"]
         command += ["--timezone=Asia/Kolkata", "--datestyle=German", "--autovacuum=off"]
-        with _running(command, options, "ready to accept", signal.SIGQUIT):
-            yield f"postgresql://ada:{quote(PASSWORD, safe='')}@127.0.0.1:{port}/postgres"
+        command.append("--wal_level=logical")
+        with ExitStack() as running:
+
+            def start():
+                running.close()  # SIGQUIT ends all its processes without a checkpoint
+                running.enter_context(_running(command, options, "ready to accept", signal.SIGQUIT))
+
+            start()
+            address = f"postgresql://ada:{quote(PASSWORD, safe='')}@127.0.0.1:{port}/postgres"
+            yield SimpleNamespace(address=address, crash=start)
 
 
 def run_in_postgresql(address, script):

@@ -24,6 +24,7 @@ from rayft.actors.cli.command_client import (
     served,
 )
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.cli.transfer.follow_command import check_follow_flags, follow, follow_options
 from rayft.actors.cli.transfer.import_plan import (
     confirm,
     has_terminal,
@@ -251,6 +252,7 @@ class _ImportCommand(click.Command):
     is_flag=True,
     help="Keep the data of interrupted imports, and discard their progress.",
 )
+@follow_options
 @source_options
 @database_option
 def _import(files: tuple[Any, ...], address: str, database: str | None, **flags: Any) -> None:
@@ -278,6 +280,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     rayft import --nodes Person=people.csv --id email
     rayft import --nodes Person=people.csv --relationships KNOWS=knows.csv --from a --to b
     rayft import postgresql://ada@db.example.com/shop --table customers --table orders
+    rayft import postgresql://ada@db.example.com/shop --follow
     rayft import neo4j://old-host --source-username neo4j
     """
     options = _options(flags)
@@ -288,6 +291,10 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     if not (files or flags["nodes"] or flags["relationships"] or flags["mapping"] or cleans):
         raise click.UsageError("Name files to import.")
     source = _source_address(files, flags, options)
+    check_follow_flags(flags, copies=bool(source))
+    if flags["follow"] or flags["unfollow"]:
+        _follow(files, address, database, flags, options)
+        return
     _check_refresh(flags, copies=bool(source))
     with _failures(), ExitStack() as stack:
         optional = bool(only_reads) and not flags["refresh"]
@@ -325,6 +332,20 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
             _finish(check(plan.fitted_to(cluster).sources, cluster))
         if cluster and not only_reads:
             _run(cluster, plan, flags)
+
+
+def _follow(
+    files: tuple[Any, ...],
+    address: str,
+    database: str | None,
+    flags: dict[str, Any],
+    options: MappingOptions,
+) -> None:
+    with _failures(), ExitStack() as stack:
+        # A slot must be removable when its graph is gone.
+        optional = flags["unfollow"] and bool(flags["slot"])
+        cluster = _cluster(stack, address, database, writes=True, optional=optional)
+        follow(cluster, files, flags, options)
 
 
 @contextmanager

@@ -58,6 +58,7 @@ from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.discovery import Place, secret_endpoint
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.feedback import with_feedback
+from rayft.actors.tools.client.follow_methods import FollowMethods
 from rayft.actors.tools.client.graph_methods import GraphMethods
 from rayft.actors.tools.client.handle_protocol import RETRY_SECONDS_MAX
 from rayft.actors.tools.client.handle_result import Record, Result
@@ -87,7 +88,7 @@ P = ParamSpec("P")
 D = TypeVar("D", bound="Database")
 
 
-class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
+class Database(ArrayMethods, FollowMethods, GraphMethods, RefreshMethods, ServerMethods):
     """A handle to a running database, as ``connect`` and ``open`` return it.
 
     Threads may share a handle. It can be passed to Ray's tasks and actors, which then open

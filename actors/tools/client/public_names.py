@@ -18,6 +18,7 @@ from rayft.actors.tools.client.errors import (
     QueryError,
     ResultError,
 )
+from rayft.actors.tools.client.follow_methods import Follower
 from rayft.actors.tools.client.handle import Branch, Database, Sampler, Transaction
 from rayft.actors.tools.client.handle_result import Record, Result
 from rayft.actors.tools.client.parameters import ParameterError
@@ -25,6 +26,7 @@ from rayft.actors.tools.client.schema import Schema
 from rayft.actors.tools.data_frames.extras import MissingPackageError
 from rayft.actors.tools.data_frames.frame import FrameError
 from rayft.actors.tools.data_frames.subgraphs import Subgraph
+from rayft.actors.tools.transfer.follow.status import FollowStatus
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.graph.values import Node, Path, Relationship
 
@@ -33,6 +35,8 @@ __all__ = [
     "ConfigurationError",
     "Database",
     "FileImportSummary",
+    "FollowStatus",
+    "Follower",
     "FrameError",
     "ImportSummary",
     "MergeConflictError",

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
@@ -58,6 +59,10 @@ class _OpaqueBytes(bytes):
         return f"<{len(self)} bytes>"
 
 
+def _with_opaque_bytes(parameters: dict[str, Any]) -> dict[str, Any]:
+    return {k: _OpaqueBytes(v) if type(v) is bytes else v for k, v in parameters.items()}
+
+
 class Cluster:
     """Runs an import's statements on a cluster, retrying each until its outcome is known."""
 
@@ -78,7 +83,7 @@ class Cluster:
             ImportStopped: no answer in time.
         """
         query = neo4j.Query(text, metadata=_metadata(name))
-        parameters = {k: _OpaqueBytes(v) if type(v) is bytes else v for k, v in parameters.items()}
+        parameters = _with_opaque_bytes(parameters)
 
         def work(session: neo4j.Session) -> list[list[Any]]:
             result = session.run(query, parameters)
@@ -119,6 +124,12 @@ class Cluster:
 
         self._repeated(attempt)
 
+    @contextmanager
+    def transaction(self) -> Iterator[ImportTarget]:
+        """Begin a transaction that commits at the end of its block. Raises the driver's errors."""
+        with self.driver.session(database=self._database) as s, s.begin_transaction() as opened:
+            yield _OpenTransaction(opened)
+
     def _finish(self, result: neo4j.Result) -> None:
         for note in warnings_of_rows(result.consume().metadata):
             line = f"warning: {note['description']}"
@@ -151,6 +162,14 @@ class _ScriptTransaction:
         result = self.transaction.run(text, parameters)
         self.finish(result)
         return result
+
+
+@dataclass(frozen=True, slots=True)
+class _OpenTransaction:
+    transaction: neo4j.Transaction
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        return self.transaction.run(text, _with_opaque_bytes(parameters)).values()
 
 
 def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:

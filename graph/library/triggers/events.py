@@ -86,7 +86,8 @@ _NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {
     ("RayftImport",): (
         {"import", "phase"},
         {"token", "files", "done", "digest"}
-        | {"place", "first", "count", "made", "found", "replaced", "merged", "reason"},
+        | {"place", "first", "count", "made", "found", "replaced", "merged", "reason"}
+        | {"position", "history", "owns"},
     ),
     ("RayftWrite",): ({"write", "task"}, {"batches"}),
 }

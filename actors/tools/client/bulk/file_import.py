@@ -46,7 +46,7 @@ from rayft.actors.tools.transfer.sources.address import (
 from rayft.actors.tools.transfer.sources.external import ExternalSources
 from rayft.actors.tools.transfer.unfinished import forget_all, undo_all
 
-__all__ = ["import_files", "refresh_files"]
+__all__ = ["RefreshSource", "import_files", "public_errors", "refresh_files"]
 
 _OPTIONS: Final = asdict(MappingOptions())
 _DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
@@ -75,7 +75,7 @@ def import_files(
     if not (has_files or arguments["undo"] or arguments["forget"]):
         raise TypeError("import_files needs files or folders")
     options, database = _options(arguments), BatchWriter(runner)
-    with _sources(arguments, database) as external:
+    with public_errors(), ExternalSources(_login(arguments), database) as external:
         locations = list(map(_location, paths))
         lines = [] if arguments["save_mapping"] else _clean(database, arguments)
         if not has_files:
@@ -111,31 +111,45 @@ def refresh_files(
     guards: RefreshOptions,
 ) -> RefreshSummary:
     """Refresh from files and folders, for ``ImportTarget.refresh_files``."""
-    known = sorted((*_OPTIONS, *_OF_FILES, "source_username", "source_password"))
-    if unknown := [name for name in given if name not in known]:
-        raise TypeError(f"refresh_files has no option {unknown[0]}; it has {', '.join(known)}")
-    arguments = _DEFAULTS | {name: _checked(name, value) for name, value in given.items()}
-    if not (paths or any(arguments[name] for name in _OF_FILES)):
-        raise TypeError("refresh_files needs files or folders")
-    options, database = _options(arguments), BatchWriter(runner)
-    with _sources(arguments, database) as external:
-        locations = list(map(_location, paths))
-        plan = _plan(database, locations, options, arguments, external, refreshes=True)
+    tables, database = RefreshSource("refresh_files", paths, given), BatchWriter(runner)
+    with public_errors(), ExternalSources(tables.login, database) as external:
+        plan = tables.plan(database, external)
         with notebook_progress(plan.row_count) as progress:
             summary = refresh_plan(database, plan, guards, progress)
     return replace(summary, notes=tuple(map(_reworded, [*plan.notes, *plan.late_notes()])))
 
 
-@contextmanager
-def _sources(
-    arguments: Mapping[str, Any], database: ImportTarget | None = None
-) -> Iterator[ExternalSources]:
-    """Provide access to external sources, and translate the import's errors."""
+class RefreshSource:
+    """The tables that the arguments of the handle's ``method`` name. Raises ``TypeError``."""
+
+    def __init__(
+        self, method: str, paths: Sequence[str | os.PathLike[str]], given: Mapping[str, Any]
+    ) -> None:
+        known = sorted((*_OPTIONS, *_OF_FILES, "source_username", "source_password"))
+        if unknown := [name for name in given if name not in known]:
+            raise TypeError(f"{method} has no option {unknown[0]}; it has {', '.join(known)}")
+        self._arguments = _DEFAULTS | {name: _checked(name, one) for name, one in given.items()}
+        if not (paths or any(self._arguments[name] for name in _OF_FILES)):
+            wanted = "files or folders" if method == "refresh_files" else "a source or a mapping"
+            raise TypeError(f"{method} needs {wanted}")
+        self._paths, self._options = paths, _options(self._arguments)
+        self.login = _login(self._arguments)
+
+    def plan(self, database: ImportTarget | None, external: ExternalSources) -> ImportPlan:
+        locations = list(map(_location, self._paths))
+        return _plan(database, locations, self._options, self._arguments, external, refreshes=True)
+
+
+def _login(arguments: Mapping[str, Any]) -> SourceLogin:
     password = arguments["source_password"] or os.environ.get(PASSWORD_VARIABLE, "")
+    return SourceLogin(arguments["source_username"], password)
+
+
+@contextmanager
+def public_errors() -> Iterator[None]:
+    """Translate the import's errors into those of the handle."""
     try:
-        login = SourceLogin(arguments["source_username"], password)
-        with ExternalSources(login, database) as external:
-            yield external
+        yield
     except Refusal as refusal:
         raise refusal.error from None
     except (FileProblem, ImportStopped, OSError) as error:
@@ -210,7 +224,7 @@ def _clean(database: ImportTarget, arguments: Mapping[str, Any]) -> list[str]:
 
 
 def _plan(
-    database: ImportTarget,
+    database: ImportTarget | None,
     paths: Sequence[Location],
     options: MappingOptions,
     arguments: Mapping[str, Any],
@@ -255,6 +269,8 @@ def _argument_name(flag: str) -> str:
 def _reworded(message: str) -> str:
     def argument(flag: re.Match[str]) -> str:
         name = _argument_name(flag[1])
+        if name == "slot":
+            return "slot="
         if name not in _DEFAULTS:
             return flag[0]
         return f"{name}=True" if _DEFAULTS[name] is False else f"{name}="

@@ -39,7 +39,7 @@ from rayft.actors.tools.transfer.table_import import sources_of
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["TableComparison"]
+__all__ = ["TableComparison", "stored_foreign_keys"]
 
 _ATTACHED: Final = "UNWIND $ids AS i MATCH (n)-[r]-() WHERE id(n) = i RETURN collect(id(r))"
 _NODES_A_QUERY: Final = 5_000
@@ -194,22 +194,9 @@ class TableComparison:
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
     def _compare_foreign_keys(self, batch: Batch, nodes: IntArray) -> None:
-        """Find the foreign key values that must be written as node properties.
-
-        As in an import, a value is stored if it matches no node, or if the property exists already.
-        """
-        dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
-        old = np.flatnonzero((nodes >= 0) & (nodes < NEW))
-        for name, values in batch.key_values.items():
-            differs = dangles & (nodes >= 0) & ~values.null_mask()
-            for some, (stored,) in read_pages(self._database, nodes[old], [name], of_nodes=True):
-                is_kept = ~stored.null_mask()
-                rows = old[some][is_kept]
-                differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
-            if len(ids := nodes[differs]):
-                cells, marks = {name: values.take(differs)}, {name: differs[differs]}
-                self._difference.foreign_keys.append(RefreshRows((), ids, (), cells, marks))
-                self._count_changed(ids)
+        for rows in stored_foreign_keys(self._database, batch, nodes):
+            self._difference.foreign_keys.append(rows)
+            self._count_changed(rows.ids)
 
     def _count_changed(self, ids: IntArray) -> None:
         for label, changes in self._nodes.changes.items():
@@ -266,3 +253,22 @@ class TableComparison:
             attached.append(np.array(self._database.run(_ATTACHED, {"ids": some})[0][0], np.int64))
         others = without(distinct(joined_ids(attached)), difference.removed_relationships)
         difference.detached = others
+
+
+def stored_foreign_keys(
+    database: ImportTarget, batch: Batch, nodes: IntArray
+) -> Iterator[RefreshRows]:
+    """Find the foreign key values that must be written as properties of the rows' ``nodes``.
+
+    As in an import, a value is stored if it matches no node, or if the property exists already.
+    """
+    dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
+    old = np.flatnonzero((nodes >= 0) & (nodes < NEW))
+    for name, values in batch.key_values.items():
+        differs = dangles & (nodes >= 0) & ~values.null_mask()
+        for some, (stored,) in read_pages(database, nodes[old], [name], of_nodes=True):
+            is_kept = ~stored.null_mask()
+            rows = old[some][is_kept]
+            differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
+        if len(ids := nodes[differs]):
+            yield RefreshRows((), ids, (), {name: values.take(differs)}, {name: differs[differs]})

@@ -29,7 +29,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
-__all__ = ["Matcher"]
+__all__ = ["Matcher", "as_stored"]
 
 
 class _MatchShape(NamedTuple):
@@ -73,7 +73,7 @@ class Matcher:
 
     def add(self, batch: Batch) -> None:
         """Match a batch. Raises ``FileProblem`` for values that no property can hold."""
-        ids, properties = NEW + self.row_count + np.arange(len(batch)), _as_stored(batch)
+        ids, properties = NEW + self.row_count + np.arange(len(batch)), as_stored(batch)
         for kind, names in enumerate(batch.names):
             if not len(numbers := np.flatnonzero(batch.kinds == kind)):
                 continue
@@ -93,7 +93,7 @@ class Matcher:
     def add_found(self, batch: Batch, found: IntArray) -> None:
         """Add a single-label batch whose node ids were already looked up (``found``; -1 if new)."""
         ids = np.where(found < 0, NEW + self.row_count + np.arange(len(batch)), found)
-        rows = RefreshRows(tuple(batch.names[0]), ids, (), _as_stored(batch))
+        rows = RefreshRows(tuple(batch.names[0]), ids, (), as_stored(batch))
         columns = [name for name in rows.properties if name not in (batch.match_by or ())]
         old = np.flatnonzero((found >= 0) & (found < NEW))
         cells, _ = self._read(ids[old], (), columns, ())
@@ -175,7 +175,7 @@ class Matcher:
         return cells, found
 
 
-def _as_stored(batch: Batch) -> dict[str, Vector]:
+def as_stored(batch: Batch) -> dict[str, Vector]:
     """Return a batch's property columns, converted to the values that the graph would store."""
     objects = {name: v for name, v in batch.properties.items() if v.kind is Kind.OBJECT}
     checked = WriteSet(allows_nested=True)

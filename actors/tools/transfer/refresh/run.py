@@ -28,7 +28,7 @@ from rayft.actors.tools.transfer.table_import import constrain_keys, repeated_ke
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND
 from rayft.graph.errors import ErrorText, GraphError
 
-__all__ = ["RefreshOptions", "check_ends", "refresh_plan", "refresh_tables"]
+__all__ = ["RefreshOptions", "check_ends", "refresh_plan", "refresh_tables", "tables_to_refresh"]
 
 _NOT_DONE: Final = "Nothing was written."
 _REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
@@ -73,10 +73,14 @@ def refresh_plan(
                 f"line break. If the file is complete, end it with a line break. {_NOT_DONE}"
             )
     goes_on(database, [])
-    tables = plan.tables
+    return refresh_tables(database, tables_to_refresh(database, plan), options, progress)
+
+
+def tables_to_refresh(database: ImportTarget, plan: ImportPlan) -> list[MappedTable]:
+    """A plan's tables. A proposed mapping leaves out what a closed schema does not declare."""
     if plan.is_guessed:
-        tables = without_undeclared(database, tables, plan.options.table)
-    return refresh_tables(database, tables, options, progress)
+        return without_undeclared(database, plan.tables, plan.options.table)
+    return plan.tables
 
 
 def refresh_tables(

@@ -1,0 +1,147 @@
+"""``rayft import --follow`` and ``--unfollow``: keeps the graph equal to tables of PostgreSQL."""
+
+from __future__ import annotations
+
+import signal
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from typing import Any, Final
+
+import click
+
+from rayft.actors.cli.transfer.import_plan import open_files
+from rayft.actors.cli.transfer.import_source import source_login
+from rayft.actors.tools.transfer.cluster import Cluster, ImportTarget, stores_nested
+from rayft.actors.tools.transfer.files import Location
+from rayft.actors.tools.transfer.follow.job import FollowJob
+from rayft.actors.tools.transfer.follow.slots import slot_name, unfollow
+from rayft.actors.tools.transfer.follow.snapshot import source_address
+from rayft.actors.tools.transfer.mapping.options import MappingOptions
+from rayft.actors.tools.transfer.plan import SKIPPED_MAX, ImportPlan, propose_for, saved_proposal
+from rayft.actors.tools.transfer.refresh.run import RefreshOptions
+from rayft.actors.tools.transfer.sources.external import ExternalSources
+
+__all__ = ["check_follow_flags", "follow", "follow_options"]
+
+_STATUS_SECONDS: Final = 10.0
+_OTHER_JOBS: Final = (
+    "append",
+    "check_only",
+    "forget",
+    "keep_nodes",
+    "refresh",
+    "save_graph_type",
+    "save_mapping",
+    "undo",
+)
+
+
+def follow_options(command: Callable[..., None]) -> Callable[..., None]:
+    options = [
+        click.option(
+            "--follow",
+            is_flag=True,
+            help="Import from PostgreSQL, and then apply its changes until the command is stopped. "
+            "Takes --max-removed and --skip-missing-nodes.",
+        ),
+        click.option(
+            "--unfollow",
+            is_flag=True,
+            help="Remove the replication slot of --follow, so that PostgreSQL stops keeping its "
+            "log for it. The graph keeps its data.",
+        ),
+        click.option(
+            "--slot",
+            metavar="NAME",
+            default="",
+            help="Name of the replication slot and of its publication.  [default: "
+            "rayft_SOURCE_TARGET, after the two databases]",
+        ),
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+def check_follow_flags(flags: dict[str, Any], *, copies: bool) -> None:
+    """Raise ``UsageError`` for flags that do not go with ``--follow`` or ``--unfollow``."""
+    if not (flags["follow"] or flags["unfollow"]):
+        if flags["slot"]:
+            raise click.UsageError("--slot needs --follow or --unfollow.")
+        return
+    if copies:
+        raise click.UsageError("Only PostgreSQL can be followed, not a graph database.")
+    others = [name for name in _OTHER_JOBS if flags[name]]
+    others += ["bad_tolerance"] * (flags["bad_tolerance"] not in (0, SKIPPED_MAX))
+    others += ["unfollow"] * (flags["follow"] and flags["unfollow"])
+    if others:
+        own = "--follow" if flags["follow"] else "--unfollow"
+        raise click.UsageError(f"{own} cannot be combined with --{others[0].replace('_', '-')}.")
+
+
+def follow(
+    cluster: Cluster | None,
+    paths: Sequence[Location],
+    flags: dict[str, Any],
+    options: MappingOptions,
+) -> None:
+    """Follow until a signal arrives, or unfollow, for which ``cluster`` may be None."""
+
+    def make_plan(graph: ImportTarget | None, external: ExternalSources) -> ImportPlan:
+        files, saved = open_files(paths, flags, options, stores_nested(graph), external)
+        if saved:
+            return ImportPlan.of(files, saved_proposal(files, saved), saved.options, append=False)
+        proposal = propose_for(files, options, graph, refreshes=True)
+        return ImportPlan.of(files, proposal, options, append=False)
+
+    address = source_address(make_plan, source_login(flags))
+    slot = slot_name(flags["slot"], address, cluster)
+    if cluster is None or flags["unfollow"]:
+        click.echo(unfollow(address, slot, cluster))
+        return
+    guards = RefreshOptions(
+        False, flags["max_removed"], flags["skip_missing_nodes"], has_flags=True
+    )
+    report = partial(click.echo, err=True)
+    job = FollowJob(cluster, address, slot, make_plan, guards, report)
+    with _status_lines(job), _terminated_as_interrupted():
+        try:
+            job.run()
+        except KeyboardInterrupt:
+            report("Stopped. Run the same command to continue.")
+
+
+@contextmanager
+def _status_lines(job: FollowJob) -> Iterator[None]:
+    """Print the job's status at intervals, unless it is idle."""
+    has_ended = threading.Event()
+
+    def watch() -> None:
+        job.progress.has_begun.wait()
+        shown = None
+        while not has_ended.is_set():
+            status = job.progress.status()
+            if (status.state, status.transactions) != shown or status.lag_seconds > _STATUS_SECONDS:
+                if status.state not in ("stopped", "waiting"):
+                    click.echo(str(status))
+                shown = status.state, status.transactions
+            has_ended.wait(_STATUS_SECONDS)
+
+    thread = threading.Thread(target=watch, name="rayft-follow-status", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        has_ended.set()
+
+
+@contextmanager
+def _terminated_as_interrupted() -> Iterator[None]:
+    """Let SIGTERM, with which service managers stop a command, end it as Ctrl-C does."""
+    previous = signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        yield
+    finally:
+        signal.signal(signal.SIGTERM, previous)

@@ -1,0 +1,170 @@
+"""Runs the follower of ``rayft import --follow`` in a thread, on a handle's connections."""
+
+from __future__ import annotations
+
+import logging
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from typing import Any, Final
+
+from rayft.actors.tools.client.bulk.batch_writer import BatchWriter, Refusal
+from rayft.actors.tools.client.bulk.file_import import RefreshSource, public_errors
+from rayft.actors.tools.client.cancellation import check_not_given_up
+from rayft.actors.tools.client.errors import NotReachable, QueryError
+from rayft.actors.tools.client.query_runner import QueryOptions, QueryRunner
+from rayft.actors.tools.client.transaction import Transaction
+from rayft.actors.tools.data_frames.frame import FrameError
+from rayft.actors.tools.transfer.cluster import ImportTarget
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.follow.errors import Interrupted
+from rayft.actors.tools.transfer.follow.job import FollowJob
+from rayft.actors.tools.transfer.follow.pgoutput import lsn_number
+from rayft.actors.tools.transfer.follow.slots import (
+    mark_log,
+    slot_name,
+    unfollow,
+    wait_for_position,
+)
+from rayft.actors.tools.transfer.follow.snapshot import MakePlan, source_address
+from rayft.actors.tools.transfer.refresh.run import RefreshOptions
+from rayft.actors.tools.transfer.sources.address import SourceAddress
+
+__all__ = ["FollowThread", "end_following", "start_following", "wait_for_lsn"]
+
+_POLL_SECONDS: Final = 0.1
+# A statement that waits for a lost cluster ends later. The thread then writes nothing more.
+_STOP_SECONDS_MAX: Final = 30.0
+
+_log = logging.getLogger("rayft.follow")
+
+
+class _FollowedHandle(BatchWriter):
+    """The ``FollowTarget`` on a handle."""
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        with _pipeline_errors():
+            return super().run(text, parameters, name)
+
+    @contextmanager
+    def transaction(self) -> Iterator[ImportTarget]:
+        with _pipeline_errors(), Transaction._made(self._runner, QueryOptions()) as transaction:
+            yield _OpenTransaction(transaction)
+
+
+@dataclass(frozen=True, slots=True)
+class _OpenTransaction:
+    transaction: Transaction
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        with _pipeline_errors():
+            return [row.values() for row in self.transaction.query(text, parameters)]
+
+
+@contextmanager
+def _pipeline_errors() -> Iterator[None]:
+    try:
+        yield
+    except (NotReachable, QueryError) as error:
+        if isinstance(error, QueryError) and error.outcome != "unknown":
+            raise Refusal(error) from None
+        raise Interrupted(f"the graph: {error}") from None
+
+
+class FollowThread:
+    """A ``FollowJob`` in a thread, which keeps the error that ends the job."""
+
+    def __init__(self, runner: QueryRunner, address: SourceAddress, job: FollowJob) -> None:
+        self._runner, self._address, self.job = runner, address, job
+        self._error: Exception | None = None
+        self._thread = threading.Thread(target=self._run, name="rayft-follow", daemon=True)
+
+    def _run(self) -> None:
+        try:
+            with public_errors():
+                self.job.run()
+        except Exception as error:  # it is raised in the user's thread
+            self._error = error
+            _log.error("the follower has stopped: %s", error)
+
+    def start(self) -> None:
+        self._thread.start()
+        try:
+            while not self.job.progress.has_begun.wait(_POLL_SECONDS):
+                check_not_given_up()
+        except BaseException:
+            self.job.stop()
+            raise
+        if self.job.progress.status().state == "stopped":
+            self.stop()
+
+    def stop(self) -> None:
+        self.job.stop()
+        self._thread.join(_STOP_SECONDS_MAX)
+        error, self._error = self._error, None
+        if error is not None:
+            raise error
+
+    def catch_up(self, timeout: float) -> None:
+        def check() -> None:
+            check_not_given_up()
+            if self.job.progress.status().state == "stopped":
+                self.stop()
+                raise FrameError("the follower has stopped. Call follow again to continue")
+
+        with public_errors():
+            position, slot = mark_log(self._address), self.job.progress.status().slot
+        wait_for_position(_Reader(self._runner), position, slot, timeout, check)
+
+
+@dataclass(frozen=True, slots=True)
+class _Reader:
+    runner: QueryRunner
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        return [row.values() for row in self.runner.run(text, parameters, QueryOptions())]
+
+
+def _report(line: str) -> None:
+    is_warning = line.startswith(("warning: ", "reconnecting: ", "waiting: "))
+    _log.log(logging.WARNING if is_warning else logging.INFO, "%s", line)
+
+
+def _located(
+    runner: QueryRunner, method: str, source: str, slot: str, given: Mapping[str, Any]
+) -> tuple[MakePlan, SourceAddress, str]:
+    """Return how to plan the import, the source's address, and the slot's name."""
+    tables = RefreshSource(method, [source] if source else [], given)
+    address = source_address(tables.plan, tables.login)
+    return tables.plan, address, slot_name(slot, address, _Reader(runner))
+
+
+def start_following(
+    runner: QueryRunner, source: str, slot: str, given: Mapping[str, Any], guards: RefreshOptions
+) -> FollowThread:
+    """Start a follower, for ``Database.follow``."""
+    with public_errors():
+        make_plan, address, slot = _located(runner, "follow", source, slot, given)
+        job = FollowJob(_FollowedHandle(runner), address, slot, make_plan, guards, _report)
+    thread = FollowThread(runner, address, job)
+    thread.start()
+    return thread
+
+
+def end_following(runner: QueryRunner, source: str, slot: str, given: Mapping[str, Any]) -> str:
+    """Remove a slot, for ``Database.unfollow``."""
+    with public_errors():
+        _, address, slot = _located(runner, "unfollow", source, slot, given)
+        return unfollow(address, slot, _Reader(runner))
+
+
+def wait_for_lsn(runner: QueryRunner, lsn: str, slot: str, timeout: float) -> None:
+    try:
+        position = lsn_number(str(lsn))
+    except ValueError:
+        raise FrameError(f"lsn must be a position such as '0/16B3748', not {lsn!r}") from None
+    try:
+        wait_for_position(_Reader(runner), position, slot, timeout, check_not_given_up)
+    except FileProblem as problem:
+        raise FrameError(str(problem)) from None

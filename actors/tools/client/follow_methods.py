@@ -1,0 +1,168 @@
+"""The handle's methods that keep a graph equal to tables of PostgreSQL, and their ``Follower``."""
+
+from __future__ import annotations
+
+import os
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from rayft.actors.tools.client.asynchronous import Aside
+from rayft.actors.tools.client.query_runner import QueryRunner
+from rayft.actors.tools.transfer.follow.status import FollowStatus
+from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX
+
+if TYPE_CHECKING:
+    from rayft.actors.tools.client.bulk.following import FollowThread
+
+__all__ = ["FollowMethods", "Follower"]
+
+
+class Follower:
+    """A thread that applies the changes of PostgreSQL to a graph, as ``Database.follow`` starts it.
+
+    The end of a ``with`` or ``async with`` block stops it. Its messages go to the logger
+    ``rayft.follow``.
+    """
+
+    _thread: FollowThread
+    _aside: Aside
+
+    @classmethod
+    def _made(cls, thread: FollowThread, aside: Aside) -> Follower:
+        self = cls()
+        self._thread, self._aside = thread, aside
+        return self
+
+    def status(self) -> FollowStatus:
+        """Return the follower's state, position and lag. This sends no request."""
+        return self._thread.job.progress.status()
+
+    def catch_up(self, timeout: float = 60.0) -> None:
+        """Wait until the graph has everything that the source had committed before this call.
+
+        The call writes one small marker to the source's log.
+
+        Raises:
+            TimeoutError: ``timeout`` seconds have passed. The follower goes on.
+            FrameError, QueryError: the follower has stopped, or the source does not answer.
+        """
+        self._thread.catch_up(timeout)
+
+    def stop(self) -> None:
+        """Stop following, and raise the error that has ended the follower, if there is one.
+
+        The source keeps its log for the slot until ``Database.follow`` continues, or
+        ``Database.unfollow`` removes the slot.
+        """
+        self._thread.stop()
+
+    async def acatch_up(self, timeout: float = 60.0) -> None:
+        """Wait as ``catch_up`` does, without blocking the event loop."""
+        await self._aside.aside(partial(self.catch_up, timeout))
+
+    async def astop(self) -> None:
+        """Stop as ``stop`` does, without blocking the event loop."""
+        await self._aside.aside(self.stop)
+
+    def __enter__(self) -> Follower:
+        return self
+
+    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+        self.stop()
+
+    async def __aenter__(self) -> Follower:
+        return self
+
+    async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
+        await self.astop()
+
+
+class FollowMethods:
+    """The mixin of ``Database`` with ``follow``, ``unfollow`` and ``wait_for_lsn``."""
+
+    _aside: Aside
+    _runner: QueryRunner
+
+    def follow(
+        self,
+        source: str = "",
+        *,
+        mapping: str | os.PathLike[str] = "",
+        slot: str = "",
+        max_removed: float = REMOVED_FRACTION_MAX,
+        skip_missing_nodes: bool = False,
+        **options: Any,
+    ) -> Follower:
+        """Import tables of PostgreSQL, and keep applying their changes in a thread.
+
+        ::
+
+            with db.follow("postgresql://ada@db.example.com/shop") as follower:
+                ...
+                follower.catch_up()
+
+        This is ``rayft import --follow``. The call returns after the first import, or at once if an
+        earlier follower's position can be continued, or if another follower has the slot.
+
+        Args:
+            source: the database's address. By default, the source that ``mapping`` names.
+            slot: the name of the replication slot and its publication. By default, ``rayft_`` and
+                the names of the two databases.
+            max_removed: as for ``refresh_nodes``. It limits only the first import from a source.
+            skip_missing_nodes, options: as for ``refresh_files``.
+
+        Raises:
+            FrameError: a setting or a privilege is missing, a table cannot be followed, or the
+                first import is refused. The message has the SQL that helps.
+        """
+        from rayft.actors.tools.client.bulk.following import start_following
+        from rayft.actors.tools.transfer.refresh.run import RefreshOptions
+
+        guards = RefreshOptions(False, max_removed, skip_missing_nodes)
+        options["mapping"] = mapping
+        thread = start_following(self._runner, source, slot, options, guards)
+        return Follower._made(thread, self._aside)
+
+    def unfollow(
+        self,
+        source: str = "",
+        *,
+        mapping: str | os.PathLike[str] = "",
+        slot: str = "",
+        **login: str,
+    ) -> str:
+        """Remove the slot and the publication of ``follow``, and return a line that says so.
+
+        The graph keeps its data. ``login`` may have ``source_username`` and ``source_password``.
+        Raises ``FrameError`` if a follower is running, and then removes nothing.
+        """
+        from rayft.actors.tools.client.bulk.following import end_following
+
+        return end_following(self._runner, source, slot, {**login, "mapping": mapping})
+
+    def wait_for_lsn(self, lsn: str, *, slot: str = "", timeout: float = 60.0) -> None:
+        """Wait until a follower, in any process, has applied the source's commits up to ``lsn``.
+
+        Args:
+            lsn: the result of ``SELECT pg_current_wal_lsn()::text`` after your commit.
+            slot: needed only if the graph follows several sources.
+
+        Raises:
+            TimeoutError: ``timeout`` seconds have passed.
+            FrameError: ``lsn`` is not a position, or ``slot`` is needed.
+        """
+        from rayft.actors.tools.client.bulk.following import wait_for_lsn
+
+        wait_for_lsn(self._runner, lsn, slot, timeout)
+
+    async def afollow(self, source: str = "", **options: Any) -> Follower:
+        """Start a follower as ``follow`` does, without blocking the event loop."""
+        return await self._aside.aside(partial(self.follow, source, **options))
+
+    async def aunfollow(self, source: str = "", **options: Any) -> str:
+        """Remove a slot as ``unfollow`` does, without blocking the event loop."""
+        return await self._aside.aside(partial(self.unfollow, source, **options))
+
+    async def await_for_lsn(self, lsn: str, *, slot: str = "", timeout: float = 60.0) -> None:
+        """Wait as ``wait_for_lsn`` does, without blocking the event loop."""
+        await self._aside.aside(partial(self.wait_for_lsn, lsn, slot=slot, timeout=timeout))

@@ -1,0 +1,1 @@
+"""Keeps a graph equal to tables of PostgreSQL, by logical replication. See DESIGN.md."""

@@ -1,0 +1,205 @@
+"""``FollowedTable``: a mapped table, and the conversion of its changed rows.
+
+The stream has each value as PostgreSQL's own text. A refresh reads values through SQL expressions
+instead (``sources/postgresql.py``). So the changed rows are sent back to the source, which applies
+those expressions and computes generated columns. That query reads no table. Its result takes the
+same way as the rows of a refresh.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import msgspec
+import numpy as np
+
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
+from rayft.actors.tools.transfer.follow.net_changes import NetChange, NetChanges
+from rayft.actors.tools.transfer.follow.pgoutput import Row
+from rayft.actors.tools.transfer.follow.source_tables import Member
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
+from rayft.actors.tools.transfer.sources.spool import Spool
+from rayft.actors.tools.transfer.sources.sql_tables import SqlTable
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["ChangedRows", "FollowedTable", "Link", "links_of", "mapping_problems"]
+
+
+class Link(NamedTuple):
+    """The relationships of one type between two labels, which a table's mapping makes."""
+
+    type: str
+    labels: tuple[str, str]
+    ends: tuple[Reference | None, Reference | None]  # None: the row's own node
+
+    def __str__(self) -> str:
+        return f"(:{self.labels[0]})-[:{self.type}]->(:{self.labels[1]})"
+
+
+def links_of(mapping: TableMapping) -> Iterator[Link]:
+    if mapping.start and mapping.end:
+        labels = mapping.start.label, mapping.end.label
+        yield Link(mapping.type, labels, (mapping.start, mapping.end))
+    own = "".join(mapping.labels[:1])
+    for one in mapping.references:
+        if one.reverse:
+            yield Link(one.type, (one.label, own), (one, None))
+        else:
+            yield Link(one.type, (own, one.label), (None, one))
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedRows:
+    """The net changes of a table, as two small tables with its mapping."""
+
+    table: FollowedTable
+    count: int  # the number of changes
+    old: MappedTable  # has only the columns of the replica identity; the others are null
+    new: MappedTable
+    # The number of the change that each row of ``old`` and of ``new`` belongs to.
+    old_changes: IntArray
+    new_changes: IntArray
+    # For some properties, a mask of the changes that left the value as it was, and did not send it.
+    omitted: dict[str, BoolArray]
+
+
+class FollowedTable:
+    """A mapped table, with those of its members that have the same columns and identity."""
+
+    def __init__(self, mapped: MappedTable, members: Sequence[Member]) -> None:
+        assert isinstance(mapped.table, SqlTable)
+        self.mapped, self.mapping, self.members = mapped, mapped.mapping, members
+        self._table, member = mapped.table, members[0]
+        self.identity = [name for name in member.identity if name in self._table.header]
+        selected = [column for column in member.columns if column.name in self._table.header]
+        self._generated = [column for column in selected if column.expression]
+        inputs = {name for column in self._generated for name in column.inputs}
+        sent = [
+            c for c in member.columns if not c.expression and (c in selected or c.name in inputs)
+        ]
+        self._sent = [column.name for column in sent]
+        values = [f"(r ->> {n})::{c.cast} AS {_quoted(c.name)}" for n, c in enumerate(sent)]
+        computed = [f"{c.expression} AS {_quoted(c.name)}" for c in self._generated]
+        cells = ", ".join(column.sql for column in self._table.selected)
+        rows = f"SELECT {', '.join(['*', *computed])} FROM (SELECT {', '.join(values)}"  # noqa: S608
+        start = f"SELECT {cells} FROM ({rows}".replace("%", "%%")  # noqa: S608
+        self._query = f"{start} FROM jsonb_array_elements(%s::jsonb) AS r) AS sent) AS q"
+
+    def changed_rows(self, connection: Any, changes: NetChanges) -> ChangedRows | None:
+        """Convert this table's changes, if it has any. Raises ``RefreshNeeded``."""
+        found = [change for member in self.members for change in changes.of(member.oid)]
+        if not found:
+            return None
+        old = {n: change.old for n, change in enumerate(found) if change.old is not None}
+        new = {n: change.new for n, change in enumerate(found) if change.new is not None}
+        rows = self._selected(connection, [*old.values(), *new.values()])
+        return ChangedRows(
+            self,
+            len(found),
+            self._with_rows(rows.slice(0, len(old))),
+            self._with_rows(rows.slice(len(old))),
+            np.array([*old], np.int64),
+            np.array([*new], np.int64),
+            self._omitted(found),
+        )
+
+    def _selected(self, connection: Any, rows: list[Row]) -> Any:
+        """Return the Arrow table that a refresh would read for these rows."""
+        text = msgspec.json.encode([[*map(row.get, self._sent)] for row in rows]).decode()
+        found = connection.execute(self._query, [text], binary=True).fetchall()
+        arrow = needed("pyarrow")
+        columns = [arrow.array(cells) for cells in zip(*found, strict=True)]
+        columns = [one.cast(arrow.string()) if one.type == arrow.null() else one for one in columns]
+        return arrow.Table.from_arrays(columns, self._table.header)
+
+    def _with_rows(self, rows: Any) -> MappedTable:
+        return self.mapped.with_table(self._table.with_rows([rows], _MemorySpool()))
+
+    def _omitted(self, changes: list[NetChange]) -> dict[str, BoolArray]:
+        masks: dict[str, BoolArray] = {}
+        for number, change in enumerate(changes):
+            if change.new is not None and (names := set(self._sent).difference(change.new)):
+                for name in self._omitted_properties(names):
+                    if name not in masks:
+                        masks[name] = np.zeros(len(changes), np.bool_)
+                    masks[name][number] = True
+        return masks
+
+    def _omitted_properties(self, columns: set[str]) -> Iterator[str]:
+        mapping = self.mapping
+        references = (*mapping.ends, *mapping.references)
+        needed = {*mapping.key, *(n for one in references for n in (*one.columns, *one.properties))}
+        for generated in self._generated:
+            if generated.inputs and columns.issuperset(generated.inputs):
+                columns.add(generated.name)
+            else:
+                needed.update(generated.inputs)
+        if lacking := needed & columns:
+            raise self.lacks_value(min(lacking))
+        stored = (mapping.column(name).name for name in columns if name in self._table.header)
+        return filter(None, stored)
+
+    def lacks_value(self, name: str) -> RefreshNeeded:
+        return RefreshNeeded(
+            f"an update of {self._table.name} did not send the large value of {name}, which is "
+            f"needed. To avoid such refreshes, run: {self.members[0].full_identity_sql}"
+        )
+
+
+class _MemorySpool(Spool):
+    """Keeps the few rows of a batch in memory."""
+
+    def __init__(self) -> None:
+        self._tables: list[Any] = []
+
+    def append(self, table: Any) -> range:
+        self._tables.append(table)
+        return range(len(self._tables) - 1, len(self._tables))
+
+    def read(self, place: range) -> Any:
+        return self._tables[place.start]
+
+
+def mapping_problems(tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> Iterator[str]:
+    """Yield the reasons why the changes of tables cannot be applied through their mappings."""
+    makers = Counter(link[:2] for mapped, _ in tables for link in links_of(mapped.mapping))
+    for mapped, members in tables:
+        mapping, name = mapped.mapping, mapped.table.name
+        links = list(links_of(mapping))
+        is_labelled = (mapping.labels or mapping.ends) and all(all(one.labels) for one in links)
+        if mapping.label_columns or mapping.type_column or not is_labelled:
+            yield f"{name} needs fixed labels and types, also at the ends of its relationships"
+        for link in links:
+            if makers[link[:2]] > 1:
+                yield f"{link} is mapped twice. Give each its own type"
+        for member in members:
+            if not _finds_entity(mapping, member):
+                yield (
+                    f"the replica identity of {member.name} does not identify its "
+                    f"{'relationships' if mapping.ends else 'nodes'}. Run: "
+                    f"{member.full_identity_sql}"
+                )
+        if not (mapping.ends or mapping.key):
+            columns = (column for one in mapping.references for column in one.columns)
+            if not all(mapping.column(column).name for column in columns):
+                yield f"{name} has no key, so its mapping must store its foreign keys as properties"
+
+
+def _finds_entity(mapping: TableMapping, member: Member) -> bool:
+    """Whether the old values that the stream sends identify a row's node or relationship."""
+    identity = set(member.identity)
+    if member.has_full_identity:
+        return True
+    if not mapping.ends:
+        return bool(mapping.key_properties) and identity.issuperset(mapping.key)
+    ends = [end.columns for end in mapping.ends if identity.issuperset(end.columns)]
+    return all(mapping.column(name).name for name in identity.difference(*ends))
+
+
+def _quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'

@@ -1,0 +1,148 @@
+"""A follower's position in the source's log, which is a node of the graph.
+
+Every transaction of a follower begins by replacing the *token* of that node, and only if the node
+still has the token of the follower's previous transaction. So the position is committed with the
+changes. A follower that another one has replaced, or whose graph was restored, can write nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass
+from typing import Any, Final, Protocol
+from uuid import uuid4
+
+from neo4j.exceptions import DriverError, Neo4jError
+
+from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.follow.errors import Interrupted
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.literals import shown
+
+__all__ = ["FencedGraph", "FollowTarget", "StoredPosition", "forget_position", "stored_positions"]
+
+_NODE: Final = "(p:RayftImport {import: $slot, phase: 4})"
+_CLAIM: Final = f"""
+MERGE {_NODE} SET p.token = $token, p.position = coalesce(p.position, 0)
+RETURN p.position, coalesce(p.digest, ''), coalesce(p.history, '')
+"""
+_FENCE: Final = f"MATCH {_NODE} WHERE p.token = $token SET p += $values RETURN count(p)"
+_FORGET: Final = f"MATCH {_NODE} DELETE p"
+_ALL: Final = "MATCH (p:RayftImport {phase: 4}) RETURN p.import, p.position, p.owns"
+_PASSING: Final = (codes.COMMIT_OUTCOME_UNKNOWN, codes.TRANSACTION_TIMED_OUT)
+# A refresh is one transaction up to this size. An id in a list counts with ``_ID_BYTES``.
+_REFRESH_BYTES_MAX: Final = 8 * 2**20
+_ID_BYTES: Final = 80
+
+
+class FollowTarget(ScriptDatabase, Protocol):
+    """A database that a follower can write to."""
+
+    def transaction(self) -> AbstractContextManager[ImportTarget]:
+        """Begin a transaction, which commits at the end of its block, and is not retried."""
+
+
+@dataclass(frozen=True, slots=True)
+class StoredPosition:
+    position: int  # 0 until a refresh has ended
+    digest: str  # identifies the mapping and the tables' definitions; empty if a refresh is due
+    history: str  # identifies the source's log; empty before the first import has ended
+
+
+def stored_positions(graph: ImportTarget) -> dict[str, int]:
+    """The position of each slot that has been followed into a graph."""
+    return {slot: position for slot, position, _ in graph.run(_ALL, {})}
+
+
+def forget_position(graph: ImportTarget, slot: str) -> None:
+    graph.run(_FORGET, {"slot": slot})
+
+
+class FencedGraph:
+    """The graph, for a follower. A failure that may pass is raised as ``Interrupted``.
+
+    ``run`` takes a statement with an idempotency key for a write, which needs a ``writing`` block.
+    Other statements run by themselves, and do not see that block's uncommitted writes.
+    """
+
+    def __init__(self, target: FollowTarget, slot: str, check_stop: Callable[[], None]) -> None:
+        self._target = target
+        self._slot = slot
+        self._check_stop = check_stop
+        self._token = ""
+        self._stack = ExitStack()
+        self._transaction: ImportTarget | None = None
+        self._bytes = 0
+        self._is_atomic = True
+
+    def claim(self) -> StoredPosition:
+        """Shut out all earlier followers of the slot, and return the position that they left."""
+        self._token = uuid4().hex
+        return StoredPosition(*self.run(_CLAIM, {"slot": self._slot, "token": self._token})[0])
+
+    def refuse_rivals(self, owned: Sequence[str]) -> None:
+        """Raise ``FileProblem`` if another slot is followed into one of these labels or types."""
+        for slot, _, others in self.run(_ALL, {}):
+            if slot != self._slot and (shared := set(owned).intersection(others or ())):
+                raise FileProblem(
+                    f"{min(shared)} is followed already, through the slot {slot}. Continue that "
+                    f"with --slot {slot}, or end it with --unfollow. If this graph is only a copy, "
+                    f"run: MATCH (p:RayftImport {{import: {shown(slot)}}}) DELETE p"
+                )
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        self._check_stop()
+        with _passing_failures():
+            if not name:
+                return self._target.run(text, parameters)
+            if self._bytes > _REFRESH_BYTES_MAX and not self._is_atomic:
+                self._transaction, self._bytes = None, 0
+                self._stack.close()
+            self._bytes += sum(map(_size, parameters.values()))
+            return (self._transaction or self._fence({})).run(text, parameters)
+
+    def run_once(self, text: str) -> None:
+        self._target.run_once(text)
+
+    def transact(self, name: str, work: Callable[[Any], None]) -> None:
+        self._target.transact(name, work)
+
+    @contextmanager
+    def writing(self, *, is_atomic: bool = True) -> Iterator[None]:
+        """Put the writes of a block into one transaction, or into several if they are large."""
+        self._transaction, self._bytes, self._is_atomic = None, 0, is_atomic
+        with _passing_failures((DriverError, Neo4jError)), self._stack:
+            yield
+
+    def store(self, **values: Any) -> None:
+        """Set properties of the position's node, within a ``writing`` block."""
+        with _passing_failures():
+            self._fence(values)
+
+    def _fence(self, values: dict[str, Any]) -> ImportTarget:
+        if self._transaction is None:
+            self._transaction = self._stack.enter_context(self._target.transaction())
+        values = {**values, "token": uuid4().hex}
+        parameters = {"slot": self._slot, "token": self._token, "values": values}
+        if self._transaction.run(_FENCE, parameters) != [[1]]:
+            raise Interrupted("the graph was restored, or another follower has taken over")
+        self._token = values["token"]
+        return self._transaction
+
+
+def _size(parameter: Any) -> int:
+    return len(parameter) * (1 if isinstance(parameter, bytes) else _ID_BYTES)
+
+
+@contextmanager
+def _passing_failures(
+    kinds: tuple[type[Exception], ...] = (DriverError, Neo4jError, ImportStopped),
+) -> Iterator[None]:
+    try:
+        yield
+    except kinds as error:
+        if isinstance(error, Neo4jError) and not (error.is_retryable() or error.code in _PASSING):
+            raise
+        raise Interrupted(f"the graph: {getattr(error, 'message', None) or error}") from None

@@ -1,0 +1,250 @@
+"""Finds what changed rows mean for the graph's relationships. Nothing here writes.
+
+A relationship stays if its row still refers to the same two nodes, even if their keys have changed.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import ImportTarget
+from rayft.actors.tools.transfer.entity_batches import Batch, Keys, Matching
+from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
+from rayft.actors.tools.transfer.follow.followed_table import ChangedRows, Link, links_of
+from rayft.actors.tools.transfer.follow.node_changes import NodeChanges, NodeKey, checked, compared
+from rayft.actors.tools.transfer.id_table import NOWHERE
+from rayft.actors.tools.transfer.importer import not_found
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.refresh.comparison import stored_foreign_keys
+from rayft.actors.tools.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
+from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
+from rayft.actors.tools.transfer.refresh.matching import as_stored
+from rayft.actors.tools.transfer.refresh.stored import read_pages
+from rayft.graph.cypher.syntax.literals import quoted_name
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
+
+__all__ = ["MissingNodes", "RelationshipChanges", "note_missing"]
+
+# The keys that rows refer to, but that no node has.
+MissingNodes = dict[NodeKey, set[str]]
+
+_NODES: Final = "ab"  # the variables of a relationship's start and end
+
+
+class RelationshipChanges:
+    """The relationships that one batch of transactions creates, changes and deletes.
+
+    If ``missing`` is not None, a relationship that lacks a node is left out, and noted there.
+    """
+
+    def __init__(
+        self, database: ImportTarget, nodes: NodeChanges, missing: MissingNodes | None
+    ) -> None:
+        self._database = database
+        self._nodes = nodes
+        self._missing = missing
+        self._kept: set[int] = set()
+        self._ends: dict[int, tuple[int, int]] = {}  # of the relationships that were looked up
+        self.types: dict[str, RefreshChanges] = defaultdict(RefreshChanges)
+        self.foreign_keys: list[RefreshRows] = []
+        self.deleted: set[int] = set()
+
+    def stored(
+        self, link: Link, condition: str = "", values: Sequence[Any] = (None,)
+    ) -> dict[int, tuple[int, int]]:
+        """Find a link's relationships that meet a condition on some ``value``, with their ends."""
+        if not values:
+            return {}
+        start, end = map(quoted_name, link.labels)
+        query = (
+            f"UNWIND $values AS value MATCH (a)-[r:{quoted_name(link.type)}]->(b) "
+            f"WHERE {condition or 'true'} AND a:{start} AND b:{end} "
+            "RETURN collect(id(r)), collect(id(a)), collect(id(b))"
+        )
+        ((ids, starts, ends),) = self._database.run(query, {"values": list(values)})
+        found = dict(zip(ids, zip(starts, ends, strict=True), strict=True))
+        self._ends |= found
+        return found
+
+    def _at_nodes(self, link: Link, end: int, nodes: Sequence[int]) -> dict[int, tuple[int, int]]:
+        return self.stored(link, f"id({_NODES[end]}) = value", nodes)
+
+    def _end_nodes(self, keys: Keys) -> IntArray:
+        ids = self._nodes.find(keys)
+        if self._missing is not None:
+            note_missing(self._missing, keys, ids)
+        elif (ids < 0).any():
+            raise RefreshNeeded(not_found(keys, int(ids.argmin()), False))
+        return ids
+
+    def add_references(self, changes: ChangedRows, nodes: IntArray) -> None:
+        """Add the foreign keys of a node table. ``nodes`` has the node of each change."""
+        own_nodes = nodes[changes.new_changes]
+        stored = own_nodes[own_nodes < NEW].tolist()
+        links = {(one.type, one.labels): one for one in links_of(changes.table.mapping)}
+        # For each link, the relationships of each stored node.
+        present = {link: self._by_own_node(link, stored) for link in links.values()}
+        self.deleted.update(*(ids for by_node in present.values() for ids in by_node.values()))
+        for batch in checked(changes.new.relationships()):
+            own, own_end = own_nodes[batch.lines - 1], batch.own_end
+            assert own_end is not None
+            others = own
+            if batch.matching is not Matching.REMOVE:
+                keys = batch.keys[1 - own_end]
+                assert keys.identity is not None
+                labels = changes.table.mapping.labels[0], keys.identity.label
+                link = links[batch.names[0][0], labels[::-1] if own_end else labels]
+                others = self._end_nodes(keys)
+                self._refer(link, own[others >= 0], others[others >= 0], present[link])
+                # A node without the relationship has kept its foreign key as a property.
+                is_resolved = (others >= 0) & ~np.isin(own, [*present[link]])
+                values = {n: _without(one, is_resolved) for n, one in batch.key_values.items()}
+                batch = replace(batch, key_values=values)
+            batch = replace(batch, ends=[own, others])
+            self.foreign_keys += stored_foreign_keys(self._database, batch, own)
+        self.deleted -= self._kept
+
+    def _by_own_node(self, link: Link, nodes: list[int]) -> dict[int, list[int]]:
+        own_end, found = link.ends.index(None), defaultdict(list)
+        for relationship, ends in self._at_nodes(link, own_end, nodes).items():
+            found[ends[own_end]].append(relationship)
+        return dict(found)
+
+    def _refer(
+        self, link: Link, own: IntArray, others: IntArray, present: dict[int, list[int]]
+    ) -> None:
+        """Keep or create a relationship between each of the nodes ``own`` and its other node."""
+        ends = [others, own] if link.ends.index(None) else [own, others]
+        is_new = np.ones(len(own), np.bool_)
+        for row, (node, pair) in enumerate(zip(own.tolist(), _pairs(ends), strict=True)):
+            if equal := [one for one in present.get(node, ()) if self._ends[one] == pair]:
+                self._kept.add(equal[0])
+                is_new[row] = False
+        ids = np.full(np.count_nonzero(is_new), NEW)
+        rows = RefreshRows((link.type,), ids, [nodes[is_new] for nodes in ends], {})
+        self.types[link.type].rows.append(rows)
+
+    def add_tables(self, tables: Sequence[ChangedRows]) -> None:
+        """Add the changes of the tables whose rows are relationships."""
+        found = [self._old_relationships(changes) for changes in tables]
+        pending = []
+        for changes, old in zip(tables, found, strict=True):
+            self.deleted.update(old[old >= 0].tolist())
+            for batch in checked(changes.new.relationships()):
+                ends = list(map(self._end_nodes, batch.keys))
+                batch = replace(batch, keys=(), ends=ends).take(np.minimum(*ends) >= 0)
+                ids = old[changes.new_changes[batch.lines - 1]]
+                for row, pair in enumerate(_pairs(batch.ends)):
+                    if self._ends.get(ids.item(row)) != pair:
+                        ids[row] = NEW
+                self._kept.update(ids[ids < NEW].tolist())
+                pending.append((changes, batch, ids))
+        for changes, batch, ids in pending:
+            self._take_over(changes, batch, ids)
+            rows = compared(self._database, batch, ids, changes)
+            self.types[rows.names[0]].rows.append(rows)
+        self.deleted -= self._kept
+
+    def _take_over(self, changes: ChangedRows, batch: Batch, ids: IntArray) -> None:
+        """Let new rows keep the relationships of deleted rows with the same ends and key."""
+        (link,) = links_of(changes.table.mapping)
+        is_free = (ids >= NEW) & (np.maximum(*batch.ends) < NEW)
+        for mask in changes.omitted.values():  # such a row needs its own relationship's value
+            is_free &= ~mask[changes.new_changes[batch.lines - 1]]
+        rows = np.flatnonzero(is_free)
+        some = batch.take(rows)
+        pairs = set(_pairs(some.ends))
+        if not any(self._ends[one] in pairs for one in self.deleted - self._kept):
+            return
+        between = self.stored(link, "id(a) = value[0] AND id(b) = value[1]", [*map(list, pairs)])
+        free = [one for one in between if one in self.deleted and one not in self._kept]
+        key = list(batch.properties if batch.match_by is None else batch.match_by)
+        found = self._matched(some, dict(enumerate(some.ends)), key, free)
+        ids[rows] = np.where(found < 0, NEW, found)
+        self._kept.update(found[found >= 0].tolist())
+
+    def _old_relationships(self, changes: ChangedRows) -> IntArray:
+        """Find the relationship of each change, by the ends and properties of its old row."""
+        mapping, identity = changes.table.mapping, changes.table.identity
+        (link,) = links_of(mapping)
+        known = [n for n, end in enumerate(mapping.ends) if set(end.columns) <= set(identity)]
+        key = [mapping.column(name).name for name in mapping.own_columns(identity)]
+        ids = np.full(changes.count, NOWHERE, np.int64)
+        for batch in checked(_old_batches(changes.old, known)):
+            ends = {end: self._nodes.find_stored(batch.keys[end]) for end in known}
+            if known:
+                tests = (f"id({_NODES[end]}) = value[{n}]" for n, end in enumerate(known))
+                values = [[*pair] for pair in set(_pairs([*ends.values()])) if min(pair) >= 0]
+                candidates = self.stored(link, " AND ".join(tests), values)
+            else:
+                values = [batch.properties[key[-1]].to_list()]
+                candidates = self.stored(link, f"r.{quoted_name(key[-1])} IN value", values)
+            taken = {*ids.tolist(), *self.deleted}
+            free = [one for one in candidates if one not in taken]
+            ids[changes.old_changes[batch.lines - 1]] = self._matched(batch, ends, key, free)
+        self.deleted.update(ids[ids >= 0].tolist())
+        return ids
+
+    def _matched(
+        self, batch: Batch, ends: dict[int, IntArray], key: list[str], candidates: list[int]
+    ) -> IntArray:
+        """Give each row a different candidate with the same ``ends`` and ``key``, or NOWHERE."""
+        stored: dict[Hashable, list[int]] = defaultdict(list)
+        ids = np.array(candidates, np.int64)
+        for some, page in read_pages(self._database, ids, key, of_nodes=False):
+            hashes = (cell_hashes(column).tolist() for column in page)
+            for one, *cells in zip(ids[some].tolist(), *hashes, strict=True):
+                stored[*(self._ends[one][end] for end in ends), *cells].append(one)
+        properties = as_stored(batch)
+        rows = _pairs([*ends.values(), *(cell_hashes(properties[name]) for name in key)])
+        return np.array([stored[row].pop() if stored[row] else NOWHERE for row in rows], np.int64)
+
+    def check_ends(self, links: Sequence[Link]) -> None:
+        """Raise ``RefreshNeeded`` if unchanged rows now refer to other nodes than before.
+
+        That takes a foreign key that is not enforced, or a key that passes from row to row.
+        """
+        for link in links:
+            for end, reference in enumerate(link.ends):
+                nodes = self._nodes.losing((reference.label, reference.key)) if reference else []
+                for one, ends in self._at_nodes(link, end, nodes).items():
+                    goes_with_row = not link.ends[1 - end] and ends[1 - end] in self._nodes.deleted
+                    if not (goes_with_row or one in self.deleted or one in self._kept):
+                        label = link.labels[end]
+                        raise RefreshNeeded(f"rows still refer to a former key of :{label}")
+        for key, texts in (self._missing or {}).items():
+            if not texts.isdisjoint(self._nodes.new_keys(key)):
+                raise RefreshNeeded(f"a node :{key[0]} has arrived that skipped rows refer to")
+
+
+def note_missing(missing: MissingNodes, keys: Keys, ids: IntArray) -> None:
+    """Note the keys for which ``ids`` has no node."""
+    assert keys.identity is not None
+    if len(rows := np.flatnonzero(ids < 0)):
+        key = keys.identity.label, keys.identity.properties
+        missing.setdefault(key, set()).update(keys.take(rows).texts())
+
+
+def _old_batches(old: MappedTable, known: list[int]) -> Iterator[Batch]:
+    """Convert old rows, which have only the ``known`` ends. A known end stands in for the other."""
+    columns = {name: old.mapping.column(name) for name in old.table.header}
+    mapping = replace(old.mapping, key=(), columns=columns)
+    if not known:
+        mapping = replace(mapping, labels=(mapping.type,), type="", start=None, end=None)
+        return MappedTable(old.table, mapping).nodes()
+    start, end = mapping.ends[known[0]], mapping.ends[known[-1]]
+    return MappedTable(old.table, replace(mapping, start=start, end=end)).relationships()
+
+
+def _without(values: Vector, is_null: BoolArray) -> Vector:
+    cells = zip(values.to_list(), is_null.tolist(), strict=True)
+    return Vector.from_values([None if is_so else value for value, is_so in cells])
+
+
+def _pairs(columns: Sequence[IntArray]) -> list[tuple[int, ...]]:
+    return list(zip(*(column.tolist() for column in columns), strict=True))

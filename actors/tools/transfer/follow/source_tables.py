@@ -1,0 +1,138 @@
+"""Reads from PostgreSQL's catalog what replication needs to know about the followed tables.
+
+A mapped table may store its rows in several *members*: its partitions, or the tables that inherit
+from it. The stream names the member.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+import msgspec
+
+__all__ = ["Member", "SourceColumn", "catalog_version", "read_members", "replication_problems"]
+
+_TREE: Final = """
+WITH RECURSIVE tree (oid, root) AS (
+  SELECT oid, oid FROM unnest(%(tables)s::oid[]) AS oid
+  UNION SELECT inhrelid, root FROM tree JOIN pg_inherits ON inhparent = tree.oid)
+"""
+# PostgreSQL does not use a deferrable or invalid index as a replica identity.
+_MEMBERS: Final = f"""{_TREE}
+SELECT json_build_object(
+  'oid', c.oid::int8, 'root', root::int8, 'name', format('%%I.%%I', nspname, relname),
+  'kind', relkind, 'is_partition', relispartition, 'is_logged', relpersistence = 'p',
+  'is_filtered', row_security_active(c.oid), 'has_full_identity', relreplident = 'f',
+  'has_primary_key', EXISTS (
+    SELECT FROM pg_index WHERE indrelid = c.oid AND indisprimary AND indimmediate),
+  'columns', ARRAY(
+    SELECT json_build_object(
+      'name', attname,
+      'is_identity', relreplident = 'f' AND attgenerated = '' OR EXISTS (
+        SELECT FROM pg_index
+        WHERE indrelid = c.oid AND indisvalid AND indimmediate
+          AND attnum = ANY((indkey::int2[])[0:indnkeyatts - 1])
+          AND CASE relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END),
+      'cast', (
+        WITH RECURSIVE base (oid) AS (
+          SELECT atttypid UNION SELECT typbasetype FROM pg_type JOIN base USING (oid))
+        SELECT format_type(oid, -1) FROM base JOIN pg_type USING (oid) WHERE typtype <> 'd')
+        || coalesce(' COLLATE ' || nullif(attcollation, 0)::regcollation, ''),
+      'expression', coalesce(
+        '(' || pg_get_expr(adbin, adrelid) || ')::' || format_type(atttypid, atttypmod), ''),
+      'inputs', ARRAY(
+        SELECT i.attname FROM pg_attribute i
+        WHERE i.attrelid = c.oid AND strpos(adbin::text, ':varattno ' || i.attnum || ' ') > 0))
+    FROM pg_attribute
+      LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum AND attgenerated <> ''
+    WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum))::text
+FROM tree JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = relnamespace
+ORDER BY root, c.oid
+"""  # noqa: S608
+# The xmin of a column's row changes with every ALTER of that column, also with one that rewrites
+# the values and keeps the type. Such a rewrite does not appear in the stream.
+_VERSION: Final = f"""{_TREE}
+SELECT encode(sha256(convert_to(concat(
+  (SELECT array_agg((
+      c.oid, relnamespace, relname, relpersistence, relreplident, relrowsecurity,
+      ARRAY(SELECT xmin FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 ORDER BY attnum),
+      ARRAY(SELECT indexrelid FROM pg_index
+        WHERE indrelid = c.oid AND (indisprimary OR indisreplident) ORDER BY 1),
+      ARRAY(SELECT oid FROM pg_publication_rel WHERE prrelid = c.oid AND prpubid = p.oid))
+    ORDER BY c.oid) FROM tree JOIN pg_class c USING (oid)),
+  (SELECT array_agg(enumlabel ORDER BY oid) FROM pg_enum),
+  p.oid, p.pubinsert, p.pubupdate, p.pubdelete, p.pubtruncate, p.pubviaroot), 'UTF8')), 'hex')
+FROM (SELECT) AS one LEFT JOIN pg_publication p ON pubname = %(publication)s
+"""  # noqa: S608
+
+
+@dataclass(frozen=True, slots=True)
+class SourceColumn:
+    name: str
+    is_identity: bool  # whether the stream sends its old value
+    cast: str  # the SQL after ``::`` that turns the stream's text into a value again
+    # The stream omits a generated column. These are its SQL, and the columns that it reads.
+    expression: str
+    inputs: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Member:
+    """A followed table itself, or one of its partitions or inheriting tables."""
+
+    oid: int
+    root: int  # the OID of the followed table
+    name: str  # qualified, and quoted for SQL
+    kind: str  # ``relkind``
+    is_partition: bool
+    is_logged: bool
+    is_filtered: bool  # by row-level security
+    has_full_identity: bool
+    has_primary_key: bool
+    columns: tuple[SourceColumn, ...]
+
+    @property
+    def has_rows(self) -> bool:
+        return self.kind != "p"
+
+    @property
+    def identity(self) -> tuple[str, ...]:
+        return tuple(column.name for column in self.columns if column.is_identity)
+
+    @property
+    def full_identity_sql(self) -> str:
+        return f"ALTER TABLE {self.name} REPLICA IDENTITY FULL;"
+
+
+def read_members(connection: Any, tables: Sequence[int]) -> list[Member]:
+    """Describe the tables with these OIDs, and all tables below them."""
+    rows = connection.execute(_MEMBERS, {"tables": list(tables)})
+    return [msgspec.json.decode(text, type=Member) for (text,) in rows]
+
+
+def catalog_version(connection: Any, tables: Sequence[int], publication: str) -> str:
+    """A digest that changes if the tables change in a way that the stream would not show."""
+    parameters = {"tables": list(tables), "publication": publication}
+    return str(connection.execute(_VERSION, parameters).fetchone()[0])
+
+
+def replication_problems(member: Member) -> Iterator[str]:
+    """Yield the reasons why a table must not be published, each with its remedy."""
+    name = member.name
+    if member.is_filtered and member.oid == member.root:
+        yield f"{name} has row-level security, which replication ignores. Follow it as its owner"
+    if not member.has_rows:
+        return
+    if member.kind != "r":
+        yield f"{name} is a view or a foreign table. Follow the tables that it reads"
+    elif not member.is_logged:
+        yield f"{name} is unlogged. Run: ALTER TABLE {name} SET LOGGED;"
+    elif not member.identity:
+        yield (
+            f"{name} has no replica identity, so publishing it would make its updates and deletes "
+            f"fail. Add a primary key that is not deferrable, or run: {member.full_identity_sql}"
+        )
+    elif any(column.is_identity and column.expression for column in member.columns):
+        yield f"the key of {name} is a generated column. Run: {member.full_identity_sql}"

@@ -1,0 +1,100 @@
+"""Gathers the stream's messages into batches of whole transactions. This module has no effects."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from rayft.actors.tools.transfer.follow import applier as applying
+from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
+from rayft.actors.tools.transfer.follow.net_changes import NetChanges
+from rayft.actors.tools.transfer.follow.pgoutput import (
+    Begin,
+    Commit,
+    Keepalive,
+    Message,
+    RowChange,
+    TableLayout,
+    Truncate,
+)
+
+__all__ = ["TransactionBatch", "TransactionGatherer"]
+
+TRANSACTION_BYTES_MAX: Final = 32 * 2**20
+# A batch of this size takes no further transaction.
+_BATCH_ROWS: Final = 10_000
+_BATCH_BYTES: Final = 4 * 2**20
+
+
+@dataclass(slots=True)
+class TransactionBatch:
+    """All transactions of the source from the previous batch up to ``position``."""
+
+    changes: NetChanges
+    position: int
+    transactions: int = 0  # those with changes of followed tables
+    rows: int = 0
+    size_bytes: int = 0
+    first_commit_at: float = 0.0  # by this process's clock
+
+    @property
+    def is_full(self) -> bool:
+        return self.rows >= _BATCH_ROWS or self.size_bytes >= _BATCH_BYTES
+
+
+class TransactionGatherer:
+    """Adds each transaction to ``batch`` when its commit arrives."""
+
+    def __init__(self, applier: applying.Applier, position: int) -> None:
+        self._applier = applier
+        self._open: list[RowChange | Truncate] | None = None  # None between transactions
+        self._open_bytes = 0
+        self._committed_at = 0.0
+        self.batch = TransactionBatch(applier.new_changes(), position)
+
+    def take(self) -> TransactionBatch:
+        batch = self.batch
+        self.batch = TransactionBatch(self._applier.new_changes(), batch.position)
+        return batch
+
+    def add(self, message: Message | None, size_bytes: int, now: float) -> None:
+        """Raises ``RefreshNeeded`` for the open transaction. ``batch`` stays valid."""
+        members = self._applier.members
+        if isinstance(message, RowChange):
+            if message.table in members:
+                self._add_change(message, size_bytes)
+        elif isinstance(message, Begin):
+            self._open, self._open_bytes = [], 0
+            self._committed_at = now - message.age_seconds
+        elif isinstance(message, Commit):
+            self._commit(message.position)
+        elif isinstance(message, Keepalive) and self._open is None:
+            self.batch.position = max(self.batch.position, message.position)
+        elif isinstance(message, Truncate):
+            self._add_change(message, size_bytes)
+        elif isinstance(message, TableLayout) and (member := members.get(message.table)):
+            columns = tuple(column.name for column in member.columns if not column.expression)
+            if (message.columns, message.identity) != (columns, member.identity):
+                raise RefreshNeeded(f"the columns of {member.name} have changed")
+
+    def _add_change(self, change: RowChange | Truncate, size_bytes: int) -> None:
+        assert self._open is not None, "the server sends changes only within transactions"
+        self._open.append(change)
+        self._open_bytes += size_bytes
+        rows_max = applying.TRANSACTION_ROWS_MAX
+        if len(self._open) > rows_max or self._open_bytes > TRANSACTION_BYTES_MAX:
+            raise RefreshNeeded(
+                f"a transaction has more than {rows_max:,} rows or "
+                f"{TRANSACTION_BYTES_MAX // 2**20} MiB"
+            )
+
+    def _commit(self, position: int) -> None:
+        batch, changes, self._open = self.batch, self._open, None
+        batch.position = max(batch.position, position)
+        if changes:
+            for change in changes:
+                batch.changes.add(change)
+            batch.first_commit_at = batch.first_commit_at or self._committed_at
+            batch.transactions += 1
+            batch.rows += len(changes)
+            batch.size_bytes += self._open_bytes
