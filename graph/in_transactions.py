@@ -180,11 +180,18 @@ class BatchedStatement:
         self._argument = ONE_ROW  # the input rows of the current batch or the next piece
         self._stopped = False  # a batch has failed under ON ERROR BREAK
         self._size = 0
+        self._concurrency = 1
 
     @property
     def parameters(self) -> Mapping[str, Any]:
         """The parameters of the step that ``next`` has returned last."""
         return self._parameters if self._inner is None else self._inner.parameters
+
+    @property
+    def is_concurrent(self) -> bool:
+        """Whether ``next_concurrent`` may find a batch to follow the last step."""
+        is_batched = self._inner is None and self._pieces[self._at].piece.batches is not None
+        return is_batched and self._concurrency > 1
 
     # ----------------------------------------------------------------- what to run
 
@@ -214,6 +221,20 @@ class BatchedStatement:
             if step is not None:
                 return step
             self._at += 1
+
+    def next_concurrent(self, uncommitted: int) -> BatchStep | None:
+        """A further batch of ``IN n CONCURRENT TRANSACTIONS``, or ``None`` if none may begin now.
+
+        The ``uncommitted`` steps before it must have run without an error. The caller reports all
+        outcomes in order before it calls ``next`` again. Raises as ``next`` does.
+        """
+        assert self._source is not None
+        if not self.is_concurrent or uncommitted >= self._concurrency:
+            return None
+        if (chunk := self._source.take(self._size)) is None:
+            return None
+        self._argument = chunk
+        return self._held_step(self._pieces[self._at])
 
     def _seen(self, root: Callable[[], Root]) -> Root:
         return restricted(root(), self._restrictions, writes=False)
@@ -287,7 +308,7 @@ class BatchedStatement:
         assert self._source is not None
         if not self._size:
             self._size = self._positive(batches.rows, _ROWS_DEFAULT)
-            self._positive(batches.concurrency, 1)
+            self._concurrency = self._positive(batches.concurrency, 1)
         while (chunk := self._source.take(self._size)) is not None:
             self._argument = chunk
             if not self._stopped:

@@ -194,6 +194,8 @@ class RequestContext(Struct, eq=False):
     # A callback that receives the reply instead of a client, and reads the rows from ``result``. It
     # is set for a batch of CALL { } IN TRANSACTIONS, and for the leader's own writes.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
+    # Is called once the statement has run without an error, and its log entry is proposed.
+    on_proposed: Callable[[], None] | None = None
     result: Result | None = None  # the statement's result, once it has run
     # The parts of the error; the reply has only the joined message.
     error_parts: ErrorText | None = None

@@ -375,6 +375,7 @@ class Assembly(Keeper):
             "uncommitted_bytes_max": limits.UNCOMMITTED_BYTES_MAX,
             "commit_delay_ms": limits.COMMIT_DELAY_MS,
             "read_lease_ms": settings.read_lease_ms,
+            "read_lease_max_ms": settings.read_lease_max_ms,
             "hurries_at_start": True,
         }
         fields.update(self._around.core)

@@ -10,6 +10,10 @@
 
 No thread waits: each step is a task that queues the next one.
 
+With ``IN n CONCURRENT TRANSACTIONS``, the next batch begins as soon as the last one is proposed,
+while fewer than ``n`` are uncommitted. So the batches still run one after another, and only their
+replication overlaps.
+
 While nothing is committed the statement is refused like any other, and may be sent again.
 Afterwards, its error says how many batches remain committed. If the leadership is lost while a
 batch is being replicated, this server does not reply, because it does not know the outcome. The
@@ -18,11 +22,16 @@ gateway asks the next leader, which has counted the batches in the log (``outcom
 
 from __future__ import annotations
 
+import threading
+from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.failures import for_client
@@ -32,10 +41,27 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.statements.transaction_rows import transaction_name
 from rayft.bolt import status as codes
-from rayft.graph.engine import BatchedStatement
+from rayft.graph.engine import BatchedStatement, BatchStep
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
 
 __all__ = ["BatchedRun"]
+
+
+class _Outcome(NamedTuple):
+    """The writer's answer to a step. ``root`` is the graph after it, if it was committed."""
+
+    context: RequestContext
+    reply: Reply
+    root: Root | None
+
+
+@dataclass(slots=True)
+class _Batch:
+    """A step that was handed to the writer. The state machine's thread sets the fields."""
+
+    is_proposed: bool = False
+    outcome: _Outcome | None = None
 
 
 class BatchedRun:
@@ -57,73 +83,141 @@ class BatchedRun:
             now=self._own.runtime.now(),
             random=self._own.runtime.rng,
         )
-        self._go_on(lambda: None)
+        # The steps whose outcomes the statement has not been told yet, oldest first.
+        self._batches: deque[_Batch] = deque()
+        # What ends the statement once all outcomes are known: an error, or the writer's refusal.
+        self._end: Exception | Reply | None = None
+        self._has_answered = False
+        self._lock = threading.Lock()  # guards the field below
+        self._wakes = 0  # the calls of ``_wake`` that no finished turn has seen
+        self._wake()
 
     @property
     def _batch_name(self) -> str:
-        """The transaction id of the current batch, as REPORT STATUS shows it."""
+        """The transaction id of the oldest open batch, as REPORT STATUS shows it."""
         whole = transaction_name(self._context.gateway, self._context.request.id)
         return f"{whole}.{self._statement.steps + 1}"
 
-    def _go_on(self, note_outcome: Callable[[], None]) -> None:
-        self._executor.runtime.run_reads(partial(self._next_step, note_outcome))
+    # ----------------------------------------------------------------- the state machine's thread
 
-    def _next_step(self, note_outcome: Callable[[], None]) -> None:
-        context, statement, executor = self._context, self._statement, self._executor
-        self._transaction.on(Event.RUN)
+    def _proposed(self, batch: _Batch) -> None:
+        batch.is_proposed = True
+        self._wake()
+
+    def _answered(self, batch: _Batch, context: RequestContext, reply: Reply) -> None:
+        self._context.run_seconds += context.run_seconds
+        root = context.database.view() if reply.status is Status.DONE else None
+        batch.outcome = _Outcome(context, reply, root)
+        self._wake()
+
+    def _wake(self) -> None:
+        """Have a query thread take a turn, after the one that may be running."""
+        with self._lock:
+            self._wakes += 1
+            is_first = self._wakes == 1
+        if is_first:
+            self._executor.runtime.run_reads(self._turn)
+
+    # ----------------------------------------------------------------- a query thread
+
+    def _turn(self) -> None:
+        seen = self._wakes
+        if not self._has_answered:
+            self._go_on()
+        with self._lock:
+            self._wakes -= seen
+            is_wanted = self._wakes > 0
+        if is_wanted:
+            self._executor.runtime.run_reads(self._turn)
+
+    def _go_on(self) -> None:
+        batches = self._batches
+        while batches and (outcome := batches[0].outcome) is not None:
+            batches.popleft()
+            self._guarded(partial(self._note, outcome))
+        if self._end is None and (not batches or batches[-1].is_proposed):
+            self._guarded(self._next_concurrent if batches else self._next_step)
+        if self._end is not None and not batches:
+            self._has_answered = True
+            self._fail(self._end)
+
+    def _guarded(self, work: Callable[[], None]) -> None:
         try:
-            note_outcome()
-            if (reason := self._transaction.aborted) is not None:
-                if reason().code == codes.MEMORY_POOL_OUT_OF_MEMORY:
-                    raise reason()
-                raise GraphError("The statement was terminated.", code=codes.TRANSACTION_TERMINATED)
-            step = statement.next(lambda: self._root)
-            if step is not None and step.prepared.kind == "write":
-                batch = replace(
-                    context, prepared=step.prepared, on_reply=self._answered, run_seconds=0
-                )
-                batch.parameters = dict(statement.parameters)
-                self._machine.writer.submit([batch], admitted=True)
-                return
-            if step is not None:  # what follows the last batch is computed as its rows are pulled
-                reader = self._own.new_transaction(self._root)
-                statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
-            result = statement.result()
-            result.notifications = statement.notifications(self._root)
-            reply = executor.answer(context, result, self._index)
+            work()
         except Exception as error:
-            shown = for_client(error)
-            if not isinstance(shown, GraphError):
-                shown = GraphError(shown.message, code=shown.code)
-            executor.fail(context, statement.ended(shown))
-            return
-        reply.committed = reply.status is not Status.DONE and statement.batches > 0
-        executor.reply(context, reply)
+            self._end = self._end or error
 
-    def _answered(self, batch: RequestContext, reply: Reply) -> None:
-        """Continue after a batch was committed or has failed.
-
-        Runs in the state machine's thread.
-        """
-        statement = self._statement
-        self._context.run_seconds += batch.run_seconds
-        if reply.status is Status.DONE:
+    def _note(self, outcome: _Outcome) -> None:
+        """Tell the statement what has become of its oldest open step."""
+        batch, reply, root = outcome
+        if root is not None:
             assert batch.result is not None, "what was committed has been executed here"
-            self._root, self._index = batch.database.view(), reply.index
-            self._go_on(partial(statement.done, batch.result, self._batch_name))
+            self._root, self._index = root, reply.index
+            self._statement.done(batch.result, self._batch_name)
         elif reply.status is Status.FAILED and not is_redirect(reply):
             error = GraphError(
                 batch.error_parts or reply.body.decode(),
                 code=reply.head.decode(),
                 diagnostics=reply.failure_diagnostics(),
             )
-            self._go_on(partial(statement.failed, error, self._batch_name))
-        elif not statement.batches:  # nothing is committed, so the gateway may resend the statement
-            self._executor.reply(self._context, reply)
+            self._statement.failed(error, self._batch_name)
         else:
-            lost = GraphError(
+            self._end = self._end or reply
+
+    def _next_concurrent(self) -> None:
+        count = len(self._batches)
+        if self._transaction.aborted is None and count < limits.CONCURRENT_BATCHES_MAX:
+            step = self._statement.next_concurrent(count)
+            if step is not None:
+                self._submit(step)
+
+    def _next_step(self) -> None:
+        statement = self._statement
+        self._transaction.on(Event.RUN)
+        if (reason := self._transaction.aborted) is not None:
+            if reason().code == codes.MEMORY_POOL_OUT_OF_MEMORY:
+                raise reason()
+            raise GraphError("The statement was terminated.", code=codes.TRANSACTION_TERMINATED)
+        step = statement.next(lambda: self._root)
+        if step is not None and step.prepared.kind == "write":
+            self._submit(step)
+            return
+        if step is not None:  # what follows the last batch is computed as its rows are pulled
+            reader = self._own.new_transaction(self._root)
+            statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
+        result = statement.result()
+        result.notifications = statement.notifications(self._root)
+        reply = self._executor.answer(self._context, result, self._index)
+        reply.committed = reply.status is not Status.DONE and statement.batches > 0
+        self._has_answered = True
+        self._executor.reply(self._context, reply)
+
+    def _submit(self, step: BatchStep) -> None:
+        batch = _Batch()
+        context = replace(
+            self._context,
+            prepared=step.prepared,
+            on_reply=partial(self._answered, batch),
+            on_proposed=partial(self._proposed, batch) if self._statement.is_concurrent else None,
+            run_seconds=0,
+        )
+        context.parameters = dict(self._statement.parameters)
+        self._batches.append(batch)
+        self._machine.writer.submit([context], admitted=True)
+
+    def _fail(self, end: Exception | Reply) -> None:
+        statement = self._statement
+        self._end = None  # an error's traceback refers to this object, and would keep it alive
+        if isinstance(end, Reply):
+            if not statement.batches:  # nothing is committed, so the gateway may send it again
+                self._executor.reply(self._context, end)
+                return
+            end = GraphError(
                 "This server no longer leads, or cannot reach a majority in time, so the rest of "
                 "the statement was not done",
                 code=codes.COMMIT_OUTCOME_UNKNOWN,
             )
-            self._executor.fail(self._context, statement.ended(lost))
+        shown = for_client(end)
+        if not isinstance(shown, GraphError):
+            shown = GraphError(shown.message, code=shown.code)
+        self._executor.fail(self._context, statement.ended(shown))

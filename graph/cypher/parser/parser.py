@@ -67,6 +67,7 @@ from rayft.graph.cypher.syntax import (
     HasLabels,
     Index,
     InTransactions,
+    Literal,
     MapProjection,
     Match,
     Merge,
@@ -108,6 +109,8 @@ _OWN_DATABASE: Final = frozenset(
 _READING: Final = (Match, Unwind, CallProcedure, CallSubquery)
 # How many levels a nested clause counts towards DEPTH_MAX, according to its use of the stack.
 _CLAUSE_LEVELS: Final = 4
+# The number that IN CONCURRENT TRANSACTIONS stands for if it names none.
+_CONCURRENCY_DEFAULT: Final = 8
 _UNSUPPORTED: Final = {
     "START": "START is not supported: use MATCH",
 }
@@ -709,7 +712,9 @@ class Parser(ExpressionParser):
     def _in_transactions(self) -> InTransactions:
         concurrency: Expression | None = None
         if not self.accept_word("TRANSACTIONS"):
-            if not self.accept_word("CONCURRENT"):
+            if self.accept_word("CONCURRENT"):
+                concurrency = Literal(_CONCURRENCY_DEFAULT)
+            else:
                 concurrency = self.expression()
                 if not self.accept_word("CONCURRENT"):
                     self.fail("CONCURRENT TRANSACTIONS")

@@ -540,7 +540,8 @@ class Session:
         if result.reply.status is Status.DONE:  # the whole result came with the answer to RUN
             return result.reply
         assert self._transaction is not None
-        return (yield from self._transaction.fetch(result, rows))
+        has_records = not self.connection.dialect.columns
+        return (yield from self._transaction.fetch(result, rows, has_records=has_records))
 
     def _stream(self, qid: int, rows: int, reply: Reply) -> Steps[None]:
         """Send records, beginning with those of ``reply``, until the client has ``rows`` of them.

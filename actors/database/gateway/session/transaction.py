@@ -7,8 +7,8 @@ it.
 A transaction begins in a reader process if one accepts it, and moves to a server with the first
 statement that the reader declines (``readers/DESIGN.md``).
 
-The gateway buffers no rows. A ``StatementResult`` only refers to a cursor, so a slow client uses
-memory only in the server.
+A ``StatementResult`` refers to a cursor, so a slow client uses memory only in the server. The
+gateway buffers rows only for a long result that comes from another host (``read_ahead.py``).
 """
 
 from __future__ import annotations
@@ -33,6 +33,7 @@ from rayft.actors.database.gateway.cluster.readers import opening_of
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.session.failures import RequestFailed, leader_switched, rows_lost
 from rayft.actors.database.gateway.session.options import own_metadata
+from rayft.actors.database.gateway.session.read_ahead import ReadAhead
 from rayft.actors.database.rpc.replies import ANSWERS, SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import (
     ANY_STALENESS,
@@ -70,6 +71,7 @@ class StatementResult(Struct):
     # to a server.
     server: int = 0
     committed: bool = False  # the statement has written, and is committed
+    ahead: ReadAhead | None = None  # set once rows are fetched from another host
 
 
 class GatewayTransaction:
@@ -289,18 +291,39 @@ class GatewayTransaction:
         except (ServerLost, TimeoutError):
             raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST) from None
 
-    def fetch(self, result: StatementResult, rows: int | None) -> Steps[Reply]:
-        """Fetch up to ``rows`` more rows of a result. -1 fetches all; None discards the rest."""
-        cursor = result.cursor
-        request = Discard(cursor=cursor) if rows is None else Pull(cursor=cursor, rows=rows)
+    def fetch(
+        self, result: StatementResult, rows: int | None, *, has_records: bool = False
+    ) -> Steps[Reply]:
+        """Fetch up to ``rows`` more rows of a result. -1 fetches all; None discards the rest.
+
+        ``has_records`` says that each row comes as a message of its own, and not in columns.
+        """
+        ahead, view = result.ahead, self._delivery.view
+        if rows is None:
+            summary = ahead.discard() if ahead is not None else None
+            result.reply = summary or (
+                yield from self._fetch(result, Discard(cursor=result.cursor))
+            )
+        elif result.server < 0 or result.server == view.home:
+            result.reply = yield from self._fetch(result, Pull(cursor=result.cursor, rows=rows))
+        else:
+            if ahead is None:
+                ahead = result.ahead = ReadAhead(has_records=has_records)
+            if ahead.held is None:
+                started = view.clock()
+                reply = yield from self._fetch(result, ahead.request(result.cursor, rows))
+                ahead.hold(reply, view.clock() - started)
+            result.reply = ahead.take(rows)
+        return result.reply
+
+    def _fetch(self, result: StatementResult, request: Pull | Discard) -> Steps[Reply]:
         try:
             reply = yield from self._ask(request, result.server)
-            result.reply = (self._checked if result.server == self.server else _succeeded)(reply)
+            return (self._checked if result.server == self.server else _succeeded)(reply)
         except (RequestFailed, NotDone) as error:
             if result.committed:
                 raise rows_lost() from error
             raise
-        return result.reply
 
     def commit(self) -> Steps[int]:
         """Commit an explicit transaction, and return its bookmark as an integer.

@@ -213,6 +213,8 @@ class Intake:
 
     def _succeed(self, context: RequestContext, result: Result) -> None:
         self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
+        if context.on_proposed is not None:
+            self.entry.afterwards.append(context.on_proposed)
 
     def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
         """Make a blocked statement wait for its locks, or else release the locks that it holds."""

@@ -9,6 +9,7 @@ import pytest
 from little_cluster import LittleCluster
 
 from rayft.actors.base import limits
+from rayft.actors.base.pace import Pace
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Restore
 from rayft.actors.database.state_machine.restoring import restore_parts, restorer
@@ -36,6 +37,7 @@ def graph() -> Root:
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> LittleCluster:
     monkeypatch.setattr(limits, "RESTORE_PART_BYTES_MAX", 30_000)
+    monkeypatch.setattr(limits, "RESTORE_PARTS_JOINED_MAX", 1)  # so that parts can be counted
     monkeypatch.setattr(restore_parts, "CHECKPOINT_BYTES", 100_000)
     return LittleCluster(3, log_size_snapshot_threshold=10)
 
@@ -69,6 +71,25 @@ def send(cluster: LittleCluster, graph: Root, before: Callable[[int], Any]) -> N
 def states(cluster: LittleCluster) -> set[tuple[bytes, str]]:
     cluster.pass_time(2.0)
     return {(digest(one.view()), one.view().database) for one in cluster.servers.values()}
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_parts_are_joined_for_a_distant_cluster(
+    cluster: LittleCluster, graph: Root, monkeypatch: pytest.MonkeyPatch, has_room: bool
+) -> None:
+    monkeypatch.setattr(limits, "RESTORE_PARTS_JOINED_MAX", 4)
+    monkeypatch.setattr(Pace, "note", lambda pace, _: setattr(pace, "scale", 4))
+    sizes: list[int] = []
+
+    def run(statement: str, values: dict[str, Any]) -> Any:
+        sizes.append(len(values.get("data", b"")))
+        if sizes[-1] > 30_000 and not has_room:
+            return [["There is no room."]]
+        return step(cluster, statement, **values)
+
+    file = b"".join(write_graph(graph, LogPlace(9, 2, "ab" * 16), "now"))
+    Uploader(replace=True).send(GraphInFile("it", iter([file]), len(file)), run)
+    assert max(sizes) > 60_000 and {one for one, _ in states(cluster)} == {digest(graph)}
 
 
 @pytest.mark.parametrize(("dies", "starts"), [(4, 4), (1, 6), (3, -1)])

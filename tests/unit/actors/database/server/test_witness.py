@@ -8,9 +8,12 @@ import pytest
 from little_cluster import GATEWAY, LittleCluster, Server
 
 from rayft.actors.base.errors import Restart
+from rayft.actors.base.pace import Pace
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
+from rayft.actors.database.server import threads
+from rayft.actors.database.state_machine.without_graph.log_only import SnapshotFetch
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.messages import Record
 from rayft.bolt.packstream import unpack
@@ -53,6 +56,26 @@ def rows(cluster: LittleCluster) -> dict[int, dict[str, object]]:
 
 def administer(cluster: LittleCluster, statement: str) -> Reply:
     return cluster.ask(Administer, statement, seconds=60)
+
+
+def test_a_distant_witness_asks_for_several_chunks_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(threads, "IMAGE_CHUNK_BYTES", 500)
+    monkeypatch.setattr(Pace, "note", lambda pace, _: setattr(pace, "scale", 4))
+    asked: list[range] = []
+    ask_for = SnapshotFetch._ask_for
+
+    def spy(fetch: SnapshotFetch, leader: int, offsets: range, now: float) -> None:
+        asked.append(offsets)
+        ask_for(fetch, leader, offsets, now)
+
+    monkeypatch.setattr(SnapshotFetch, "_ask_for", spy)
+    cluster = two_and_a_witness(log_size_snapshot_threshold=10)
+    witness = cluster.servers[3]
+    while not witness.core.log.snapshot.index:
+        cluster.write("UNWIND range(1, 50) AS i CREATE (:N {id: randomUUID()})")
+        cluster.pass_time(0.5)
+        assert cluster.leader().core.last_index < 60
+    assert max(map(len, asked)) == 4
 
 
 def test_it_votes_and_has_no_graph() -> None:
