@@ -150,9 +150,10 @@ LONG_WRITES_MAX = 16
 # exceed this size, the finished long write is instead applied to the newest state, while other
 # writes wait.
 MISSED_BYTES_MAX = 64 * 2**20
-# The size of one part of a staged write set (``commit/staging.py``), and the limit on the
-# uncommitted parts. A long write of more than two parts can be staged.
+# The usual and the smallest size of one part of a staged write set (``commit/staging.py``), and the
+# limit on the uncommitted parts. A long write of more than two usual parts can be staged.
 STAGED_PART_BYTES = 2**20
+STAGED_PART_BYTES_MIN = 2**17
 STAGED_PARTS_MAX = 16
 # A short write whose write set is larger than this becomes a long write, if it would be staged.
 LONG_WRITE_BYTES_MIN = 2 * STAGED_PART_BYTES

@@ -336,6 +336,7 @@ def _tuned(swarm: Swarm) -> Any:
     tuned = [
         (log_commands, "FRAGMENT_BYTES", swarm.fragment_bytes),
         (limits, "STAGED_PART_BYTES", 4_000 if swarm.link_bytes_per_second else part_bytes),
+        (limits, "STAGED_PART_BYTES_MIN", 1_000),
         (limits, "LONG_WRITE_BYTES_MIN", 8_000 if swarm.duration_us % 4 < 2 else 2**20),
         (limits, "OPEN_DATABASES_MIN", 0),
         (limits, "DATABASE_IDLE_SECONDS", 0.02),

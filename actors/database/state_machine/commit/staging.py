@@ -15,6 +15,8 @@ the transaction has applied all of its parts.
 
 from __future__ import annotations
 
+from math import inf
+
 from rayft.actors.base import limits
 from rayft.actors.database.state_machine.commit.long_writes import WriteAttempt
 from rayft.actors.database.state_machine.log_commands import StagedPart
@@ -27,6 +29,8 @@ __all__ = ["StagedBytes", "Staging"]
 # writes, they may take some time more.
 PROMPT_ROUND_TRIPS = 3
 UNDISTURBED_MS = 250
+# After this time without parts, the window begins anew, as TCP's own does.
+IDLE_MS = 1_000
 
 
 class StagedBytes:
@@ -75,7 +79,9 @@ class Staging:
         self._offset = 0
         # The uncommitted parts, by the versions of their proposals.
         part_bytes = limits.STAGED_PART_BYTES
-        self.window = Window(part_bytes, limits.STAGED_PARTS_MAX * part_bytes)
+        self._part_bytes_min = min(limits.STAGED_PART_BYTES_MIN, part_bytes)
+        self.window = Window(self._part_bytes_min, limits.STAGED_PARTS_MAX * part_bytes)
+        self._committed_ms = -inf  # when a part was last committed
 
     def is_worthwhile(self, size: int, *, has_others: bool) -> bool:
         """Whether one entry of ``size`` bytes could delay other writes for longer than parts do."""
@@ -85,9 +91,10 @@ class Staging:
         """Adapt the window to the commit of a proposal, given the round trip to a majority."""
         prompt_ms = PROMPT_ROUND_TRIPS * trip_ms + (0 if has_others else UNDISTURBED_MS)
         self.window.acknowledge(version, now_ms, prompt_ms)
+        self._committed_ms = now_ms
 
-    def begin(self, attempt: WriteAttempt, *, has_others: bool) -> None:
-        if has_others:
+    def begin(self, attempt: WriteAttempt, now_ms: float) -> None:
+        if now_ms - self._committed_ms > IDLE_MS:
             self.window.shrink()
         self.attempt, self._encoded, self._offset = attempt, attempt.part.encoded, 0
 
@@ -98,10 +105,15 @@ class Staging:
         """Whether the attempt's write set is being staged, and a part is still to be proposed."""
         return attempt.part.encoded is self._encoded and self._offset < len(self._encoded)
 
-    def next_part(self) -> StagedPart:
-        """Return the next part of the write set to propose, and advance past it."""
-        start = self._offset
-        self._offset = min(start + limits.STAGED_PART_BYTES, len(self._encoded))
+    def next_part(self, *, is_distant: bool) -> StagedPart:
+        """Return the next part of the write set to propose, and advance past it.
+
+        Parts for distant servers begin small, since TCP takes seven round trips for its first MiB.
+        """
+        start, size = self._offset, limits.STAGED_PART_BYTES
+        if is_distant:
+            size = min(max(self.window.size_bytes // 2, self._part_bytes_min), size)
+        self._offset = min(start + size, len(self._encoded))
         return StagedPart(start, memoryview(self._encoded)[start : self._offset])
 
     def has_whole(self, encoded: bytes) -> bool:

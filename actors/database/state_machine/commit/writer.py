@@ -225,14 +225,15 @@ class Writer:
         if not attempt.has_had_turn:
             attempt.has_had_turn = True
             if self._gains_by_staging(write.context.database, attempt):
-                self._staging.begin(attempt, has_others=self._has_others())
+                self._staging.begin(attempt, self._clock() * 1000)
         return self._staging.lacks_parts_of(attempt)
 
     def _propose_part(self) -> None:
         """Propose the waiting writes, and then the next part of the write set that is staged."""
         if self.waiting:
             self._execute(self._next_batch())
-        part = self._staging.next_part()
+        is_distant = overlapping_batches(self._host.round_trip().smoothed_ms) > 0
+        part = self._staging.next_part(is_distant=is_distant)
         self.propose(log_commands.encode(part))
         self._staging.window.sent(self._replica.version, len(part.data), self._clock() * 1000)
 
@@ -285,6 +286,8 @@ class Writer:
         Among many reads, writes come one by one, and a batch for each would cost more than the
         writes themselves. Transactions that wait for a lock cannot join the batch.
         """
+        if self._replica.pending:  # the writes have gathered already
+            return 0.0
         writes, now, locks = len(self.waiting), self._clock(), self.waiting[0].database.locks
         wanted = writes + locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
         since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX

@@ -83,6 +83,7 @@ def test_the_next_leader_counts_the_concurrent_batches_that_were_committed():
 @pytest.mark.parametrize("is_explicit", [False, True])
 def test_a_write_of_one_large_row_is_staged_in_a_growing_window(monkeypatch, is_explicit):
     monkeypatch.setattr(limits, "STAGED_PART_BYTES", 1_000)
+    monkeypatch.setattr(limits, "STAGED_PART_BYTES_MIN", 500)
     monkeypatch.setattr(limits, "LONG_WRITE_BYTES_MIN", 2_000)
     servers, query = distant(), "CREATE (:T {text: apoc.text.repeat('x', 40000)})"
     if is_explicit:
@@ -90,12 +91,12 @@ def test_a_write_of_one_large_row_is_staged_in_a_growing_window(monkeypatch, is_
         servers.submit(large := servers.request(Commit, transaction=transaction.id))
     else:
         large = servers.write(query)
-    counts = []
+    sizes = []
     for _ in range(3):
         proposals = in_flight(servers)
-        counts.append(len(proposals))
+        sizes.append(sum(len(data) for one in proposals for _, data in one.payloads))
         commit(servers, proposals)
-    assert counts[0] == 1 and counts == sorted(set(counts))
+    assert [size // 500 for size in sizes] == [1, 2, 3]
     small = servers.write("CREATE ()")
     commit(servers, in_flight(servers))
     replies = servers.leader.take()
