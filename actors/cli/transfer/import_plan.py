@@ -82,7 +82,7 @@ def make_plan(
         proposal, options = _settled(files, options, database, refreshes)
     plan = ImportPlan.of(files, proposal, options, append=append)
     if save_to:
-        plan = plan.save(save_to, None if saved else earlier_mapping(save_to))
+        plan = plan.save(save_to, saved)
     # Do not describe tables with neo4j-admin headers unless something was guessed: their headers
     # state the mapping already, and an export may have hundreds of files.
     for table in plan.tables:

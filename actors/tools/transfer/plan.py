@@ -24,7 +24,11 @@ from rayft.actors.tools.transfer.existing import has_first_nodes
 from rayft.actors.tools.transfer.files import Files, name_of
 from rayft.actors.tools.transfer.importer import Importer, ImportReport
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
-from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, save_mapping
+from rayft.actors.tools.transfer.mapping.mapping_file import (
+    MappingFile,
+    earlier_mapping,
+    save_mapping,
+)
 from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
 from rayft.actors.tools.transfer.mapping.proposal import Proposal, propose
 from rayft.actors.tools.transfer.mapping.source_graph_type import source_graph_type
@@ -143,15 +147,16 @@ class ImportPlan:
             text = text.replace(unused, "")
         return text + " without extra columns" * options.ignore_extra_columns
 
-    def save(self, path: Path, earlier: MappingFile | None = None) -> ImportPlan:
-        """Write the mappings to a file, with the edits of the file ``earlier`` that is there.
+    def save(self, path: Path, original: MappingFile | None = None) -> ImportPlan:
+        """Write the mappings to a file, and return the plan as it was saved.
 
-        Returns the plan as it was saved. Raises ``FileProblem`` if another kind of file is there.
+        ``original`` is the file that the mappings come from. Without one, a mapping at ``path``
+        keeps its edits. Raises ``FileProblem`` if another kind of file is there.
         """
+        earlier = None if original else earlier_mapping(path)
         named = {one.table: one for one in self.files.tables}
-        save_mapping(
-            path, [(named[t.table], t.mapping) for t in self.tables], self.options, earlier
-        )
+        proposed = [(named[one.table], one.mapping) for one in self.tables]
+        save_mapping(path, proposed, self.options, earlier, original)
         if earlier is None:
             return self
         pairs = MappingFile(path).mappings([t.table for t in self.tables], allows_missing=True)

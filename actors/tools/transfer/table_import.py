@@ -142,13 +142,12 @@ def constrain_keys(database: ImportTarget, tables: Sequence[MappedTable]) -> Non
     sources = {
         (t.mapping.labels[:1], t.mapping.key_properties): t.table.source_table for t in tables
     }
+    # A name is taken if its table had another key before.
+    taken = {one.name for one in read_constraints(database)} if any(sources.values()) else set()
     for label, key in _unconstrained_keys(database, tables):
-        name = ""
-        if source := sources.get(((label,), key)):
-            name = key_constraint_name(label, source)
-            # The name is taken if the table had another key before.
-            is_free = all(one.name != name for one in read_constraints(database))
-            name = f"{quoted_name(name)} " if is_free else ""
+        source = sources.get(((label,), key), "")
+        name = key_constraint_name(label, source)
+        name = f"{quoted_name(name)} " if source and name not in taken else ""
         properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
         pattern = f"(n:{quoted_name(label)})"
         rule = f"FOR {pattern} REQUIRE ({properties}) IS UNIQUE"

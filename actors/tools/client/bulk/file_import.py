@@ -233,7 +233,7 @@ def _plan(
     refreshes: bool = False,
 ) -> ImportPlan:
     named = arguments["nodes"], arguments["relationships"]
-    nested, earlier = stores_nested(database), None
+    nested, saved = stores_nested(database), None
     target = Path(arguments["save_mapping"]).expanduser() if arguments["save_mapping"] else None
     if arguments["mapping"]:
         if options != MappingOptions() or any(named):
@@ -251,7 +251,7 @@ def _plan(
         files = find_files(paths, *named, options, nested, external, ignored)
         proposal = propose_for(files, options, database, refreshes=refreshes)
     plan = ImportPlan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
-    return plan.save(target, earlier) if target else plan
+    return plan.save(target, saved) if target else plan
 
 
 def _arguments(choice: Choice) -> str:

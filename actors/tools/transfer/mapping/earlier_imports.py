@@ -51,9 +51,9 @@ def recognize_tables(
     database: ImportTarget | None, catalog: Sequence[Relation], chosen: Sequence[Relation]
 ) -> None:
     """Set ``label`` and ``relationship_type`` of the relations that the graph has."""
-    if database is None:
+    if database is None or not (graph := GraphTypes(database)).labels:
         return
-    graph, usual = GraphTypes(database), dict(zip(chosen, _usual_subjects(chosen), strict=True))
+    usual = dict(zip(chosen, _usual_subjects(chosen), strict=True))
     relations = [one for one in catalog if one in usual or not one.is_partition]
     recorded = _recorded_labels(graph, relations)
     for relation, labels in recorded.items():
@@ -101,11 +101,12 @@ def _usual_subjects(chosen: Sequence[Relation]) -> list[names.Words]:
 
 
 def _recorded_labels(graph: GraphTypes, relations: Sequence[Relation]) -> dict[Relation, list[str]]:
+    tables = {one.qualified_name: one for one in relations}
     found: dict[Relation, list[str]] = {}
     for constraint in graph.constraints:
-        for one in relations if constraint.is_unique else ():
-            if constraint.name == key_constraint_name(constraint.owner, one.qualified_name):
-                found.setdefault(one, []).append(constraint.owner)
+        start = key_constraint_name(constraint.owner, "")
+        if constraint.name.startswith(start) and (one := tables.get(constraint.name[len(start) :])):
+            found.setdefault(one, []).append(constraint.owner)
     return found
 
 

@@ -51,7 +51,7 @@ from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, TextConventi
 
 __all__ = ["MappingFile", "earlier_mapping", "save_mapping"]
 
-_SAVE_AGAIN: Final = "Saving the mapping again adds what is new, and keeps your edits"
+_SAVE_AGAIN: Final = "Saving it again from the source, without --mapping, adds what is new"
 
 
 class MappingFile:
@@ -211,6 +211,7 @@ class MappingFile:
         unlisted = [table for table in opened if table not in listed_tables]
         removed = [t for t in unlisted if self._was_removed(proposed[t][1], options)]
         absent = {label for table in removed for label in proposed[table][0].labels[:1]}
+        absent -= {label for entry in self._entries for label in entry.labels}
         for entry, _ in proposed.values():
             without_references_to(entry, absent)
             with_saved_names(entry, pairs)
@@ -227,7 +228,7 @@ class MappingFile:
             entries.append(entry)
         for table in unlisted:
             if table in removed:
-                self.notes.append(f"{table.origin} stays out of the mapping, as seen_tables has it")
+                self.notes.append(f"{table.origin} was left out before, and stays out")
             else:
                 entries.append(proposed[table][0])
                 self.notes.append(f"{table.origin} is new, and was added to the mapping")
@@ -239,7 +240,8 @@ class MappingFile:
         """Whether a table without an entry was left out on purpose, and no flag asks for it now."""
         table, asked = named.table, {name.lower() for name in options.table}
         is_asked = named.kind or asked & {table.name.lower(), table.part.lower()}
-        return table.name in self.document.seen_tables and not is_asked
+        has_query = any(entry.query and entry.table == table.name for entry in self._entries)
+        return has_query or (table.name in self.document.seen_tables and not is_asked)
 
     def _still_exists(self, entry: TableEntry, opened: Sequence[Table]) -> bool:
         """Whether the source may still have the table of an entry that this run has not opened."""
@@ -334,8 +336,11 @@ def save_mapping(
     tables: Sequence[tuple[NamedTable, TableMapping]],
     options: MappingOptions,
     earlier: MappingFile | None = None,
+    original: MappingFile | None = None,
 ) -> None:
     """Write mappings to a YAML file, with the edits of the file ``earlier`` that is there.
+
+    ``original`` is the file that the mappings were read from, if they are no proposal.
 
     Raises ``FileProblem`` if another kind of file is there, as when the flag's value was forgotten.
     """
@@ -345,6 +350,13 @@ def save_mapping(
     seen = {named.table.name for named, _ in tables}
     seen.update(n for t, _ in tables if isinstance(t.table, SqlTable) for n in t.table.neighbours())
     document = _document(entries, options, tuple(sorted(seen)) if len(seen) > 1 else ())
+    if original:
+        # What the original lacks stays unlisted. Otherwise it would count as left out on purpose.
+        document.seen_tables = original.document.seen_tables
+        for entry, read in zip(entries, original.document.tables, strict=True):
+            kept = {*entry.columns} if read.query else {*read.columns, *read.used_columns}
+            own = {name: column for name, column in entry.columns.items() if name in kept}
+            entry.columns = read.columns | own
     if earlier is None:
         path.write_text(_text(document), "utf-8")
         return
@@ -415,9 +427,10 @@ def _text(given: MappingDocument) -> str:
         for part in (written, *ends, *written.get("references", ())):
             for name in [name for name, value in (part or {}).items() if value == []]:
                 del part[name]
-    return yaml.safe_dump(
+    text: str = yaml.safe_dump(
         document, sort_keys=False, allow_unicode=True, default_flow_style=None, width=100
     )
+    return text
 
 
 def _absolute(sources: Sequence[Path | str]) -> list[str]:

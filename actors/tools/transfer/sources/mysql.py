@@ -75,10 +75,14 @@ _UNIQUE_KEYS: Final = """
 SELECT table_name, index_name, column_name FROM information_schema.statistics
 WHERE table_schema = DATABASE() AND non_unique = 0 ORDER BY table_name, index_name, seq_in_index
 """
+# A table of another database is named with that database, so that no local table is taken for it.
 _KEYS: Final = """
-SELECT table_name, constraint_name, referenced_table_name, column_name, referenced_column_name
+SELECT table_name, constraint_name,
+  CONCAT(IF(referenced_table_schema = DATABASE(), '', CONCAT(referenced_table_schema, '.')),
+    referenced_table_name),
+  column_name, referenced_column_name
 FROM information_schema.key_column_usage WHERE table_schema = DATABASE()
-  AND (constraint_name = 'PRIMARY' OR referenced_table_schema = DATABASE())
+  AND (constraint_name = 'PRIMARY' OR referenced_table_name IS NOT NULL)
 ORDER BY table_name, constraint_name, ordinal_position
 """
 

@@ -255,6 +255,32 @@ def test_a_mapping_is_saved_edited_and_used_again(command: Command) -> None:
     assert "unknown field `revers`" in command.said
 
 
+def test_saving_a_mapping_again_keeps_its_edits_but_obeys_flags(command: Command) -> None:
+    files = {"s/teams.csv": "id,name,pin\n1,a,7\n", "s/players.csv": "id,team_id\n5,1\n6,1\n"}
+    command.write(files)
+    command("s --save-mapping m.yaml")
+    file = Path("m.yaml")
+    edited = file.read_text().replace("pin: long", "pin: ignore").replace("HAS_TEAM", "PLAYS")
+    file.write_text(edited := f"# ours\n{edited}")
+    command("s --save-mapping m.yaml")
+    assert file.read_text() == edited
+    command.write({"s/teams.csv": "id,name,pin,city\n1,a,7,Ulm\n"})
+    command("--mapping m.yaml --save-mapping copy.yaml")
+    assert "lacks the column 'city'" in command.said and "city" not in Path("copy.yaml").read_text()
+    command("s --save-mapping m.yaml --column name=title --keep-column team_id")
+    assert Path("m.yaml.bak").read_text() == edited
+    command("--mapping m.yaml")
+    found = command.graph.values(
+        "MATCH (p {id: 5})-[:PLAYS]->(t) RETURN [p.team_id, properties(t)]"
+    )
+    assert found == [[1, {"id": 1, "title": "a", "city": "Ulm"}]]
+    command("s --save-mapping m.yaml --reference team_id=none")
+    assert "PLAYS" not in file.read_text() and "pin: ignore" in file.read_text()
+    file.write_text(broken := file.read_text().replace("labels:", "lables:"))
+    command("s --save-mapping m.yaml", status=1)
+    assert file.read_text() == broken
+
+
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
