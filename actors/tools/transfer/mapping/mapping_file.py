@@ -199,14 +199,19 @@ class MappingFile:
     ) -> MappingDocument:
         """Merge the proposal ``new``, which has an entry for each of ``tables``, into this file.
 
-        If they have no table in common, the proposal replaces the file.
+        If they have no table or database in common, the proposal replaces the file.
         """
         opened = [named.table for named in tables]
         proposed = dict(zip(opened, zip(deepcopy(new.tables), tables, strict=True), strict=True))
         matches = [(entry, self._tables_of(entry, opened)[:1]) for entry in self._entries]
         pairs = [(entry, deepcopy(proposed[t][0])) for entry, found in matches for t in found]
-        if not pairs:
+        databases = {tuple(table.sources) for table in opened if isinstance(table, SqlTable)}
+        if not (pairs or any(entry.files in databases for entry in self._entries)):
             return new
+        # If a database has a new address, so have its queries and the tables that were not opened.
+        moved = {old.files: one.files for old, one in pairs if one.files in databases}
+        for entry in self._entries:
+            entry.files = moved.get(entry.files, entry.files)
         listed_tables = {table for _, found in matches for table in found}
         unlisted = [table for table in opened if table not in listed_tables]
         removed = [t for t in unlisted if self._was_removed(proposed[t][1], options)]

@@ -282,6 +282,17 @@ def test_saving_again_keeps_edits_and_reads_no_ignored_column(db, source, select
     assert selects and not any('"card"' in query for query in selects)
 
 
+def test_saving_again_keeps_a_query_in_place_of_its_table(db, source):
+    source.run(SHOP)
+    entry = {"table": "shop_customers", "query": "SELECT id FROM shop_customers", "labels": ["C"]}
+    Path("m.yaml").write_text(yaml.safe_dump({"source": source.address, "tables": [entry]}))
+    db.import_files(
+        source.address, table=["shop_customers", "shop_products"], save_mapping="m.yaml"
+    )
+    db.import_files(mapping="m.yaml")
+    assert labels(db) == {"C": 2, "ShopProduct": 1}
+
+
 def test_a_user_needs_no_privilege_on_an_ignored_column(db, source):
     source.run(f"""{SHOP}; CREATE USER clerk PASSWORD '{sql_servers.PASSWORD}';
         GRANT USAGE ON SCHEMA public TO clerk;
