@@ -32,11 +32,27 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Server {{ $labels.server }} does not answer the leader.
+      - alert: RayftServerHung
+        expr: max by (job, namespace, cluster, rayft_group, server) (rayft_member_hung) == 1
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: Server {{ $labels.server }} answers, but stores nothing, so it counts for no majority.
+          description: Check its disk, or replace the server. Stop no other server meanwhile.
+      - alert: RayftServerSlow
+        expr: max by (job, namespace, cluster, rayft_group, server, cause) (rayft_member_unhealthy{cause=~"slow_.*"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.server }} is slow ({{ $labels.cause }}).
+          description: rayft status has the measured time and the remedy.
       - alert: RayftCannotLoseAnotherServer
-        # Only voters count. Two servers may report the members for a moment, when the leader changes.
+        # Only voters that are not hung count. Two servers may report the members for a moment, when the leader changes.
         expr: |
           count by (job, namespace, cluster, rayft_group) (
-            group by (job, namespace, cluster, rayft_group, server) (rayft_member_up == 1 and rayft_member_voter == 1)
+            group by (job, namespace, cluster, rayft_group, server) (
+              rayft_member_up == 1 and rayft_member_voter == 1 unless rayft_member_hung == 1
+            )
           ) <= floor((
             count by (job, namespace, cluster, rayft_group) (group by (job, namespace, cluster, rayft_group, server) (rayft_member_voter == 1)) > 2
           ) / 2) + 1

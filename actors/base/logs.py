@@ -15,6 +15,7 @@ from __future__ import annotations
 import json
 import logging
 import os
+import queue
 import sys
 import threading
 import time
@@ -45,6 +46,10 @@ __all__ = [
 # The size at which a log file is rotated, and the number of old files kept. They cover some days.
 LOG_BYTES_MAX = 10 * 2**20
 LOG_FILES_KEPT = 2
+# How long a thread waits for its line to be written. It is well below an election timeout.
+WRITE_SECONDS_MAX = 0.3
+# The most lines that are kept while the disk hangs. Further ones are dropped.
+WAITING_LINES_MAX = 1_000
 _LOG_MODE = 0o666  # the umask applies, so an operator can give a log collector access
 REPEATED_SECONDS = 60.0
 # How many distinct lines are remembered to detect repetitions. The oldest is forgotten first.
@@ -98,6 +103,35 @@ class _RotatingFile:
         """Close the file. Later writes raise ``OSError``."""
         self._folder.close()
         os.close(self._descriptor)
+
+
+class _DetachedFile:
+    """Writes lines in a thread of its own, so that a hung disk does not stop whoever logs.
+
+    A server must still answer, and hand over the leadership. While the disk works, ``write`` waits
+    for its line, so that a process can log why it ends. One thread at a time may call it.
+    """
+
+    def __init__(self, write: Callable[[str], None]) -> None:
+        self._write = write
+        self._lines: queue.Queue[tuple[str, threading.Event]] = queue.Queue(WAITING_LINES_MAX)
+        self._last_written = threading.Event()
+        self._last_written.set()
+        threading.Thread(target=self._run, name="log-file", daemon=True).start()
+
+    def write(self, text: str) -> None:
+        is_behind, written = not self._last_written.is_set(), threading.Event()
+        with suppress(queue.Full):
+            self._lines.put_nowait((text, written))
+            self._last_written = written
+            written.wait(0 if is_behind else WRITE_SECONDS_MAX)
+
+    def _run(self) -> None:
+        while True:
+            text, written = self._lines.get()
+            with suppress(OSError):  # the disk is full, and there is no other place to say so
+                self._write(text)
+            written.set()
 
 
 def event_file(
@@ -237,7 +271,7 @@ def configure_logs(path: Path, server_id: int) -> None:
     """Direct all output of ``structlog`` and ``logging`` to the rotating file at ``path``."""
     import structlog
 
-    handler = logging.StreamHandler(_RotatingFile(path))
+    handler = logging.StreamHandler(_DetachedFile(_RotatingFile(path).write))
     logging.basicConfig(level=logging.INFO, handlers=[handler], format="%(message)s", force=True)
     structlog.configure(
         processors=[

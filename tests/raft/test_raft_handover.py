@@ -10,6 +10,7 @@ from rayft.actors.raft.membership import MemberRole
 from rayft.actors.raft.messages import (
     AddMember,
     AppendReply,
+    Fitness,
     Heartbeat,
     HeartbeatReply,
     PeerDown,
@@ -96,6 +97,34 @@ def test_target_0_is_the_voter_that_has_most() -> None:
     step(core, command())
     acknowledge(core, [3])
     assert step(core, TransferLeadership(7)).of(TimeoutNow) == [TimeoutNow(1, 1, 3, 2)]
+
+
+@pytest.mark.parametrize(
+    ("fitness", "among", "target"),
+    [
+        (Fitness((3, 2)), (), 3),
+        (Fitness((3, 2)), (2,), 2),
+        (Fitness((3,)), (), 3),
+        (Fitness((3, 2), frozenset({3})), (), 2),
+        (Fitness((3, 2), frozenset({2, 3})), (), 0),
+    ],
+)
+def test_target_0_follows_the_servers_ranking(fitness, among, target):
+    core = leader()
+    step(core, fitness, TransferLeadership(7, among=among))
+    assert core.status().transferring_to == target
+
+
+def test_a_hung_server_is_not_made_the_leader():
+    done = step(leader(), Fitness(hung=frozenset({3})), TransferLeadership(7, 3))
+    assert done.refused == [(7, RefusalReason.NOT_CAUGHT_UP)]
+
+
+@pytest.mark.parametrize(("hung", "campaigns"), [((), [False, True]), ((1,), [False, False])])
+def test_a_slow_server_campaigns_late_and_a_hung_one_never(hung, campaigns):
+    core = make()
+    step(core, Fitness(hung=frozenset(hung), is_ailing=True))
+    assert [bool(step(core, Tick(core.deadline_ms)).of(PreVoteRequest)) for _ in "12"] == campaigns
 
 
 def test_target_0_is_nobody_who_is_dead_silent_or_without_a_vote() -> None:

@@ -32,6 +32,7 @@ from rayft.actors.raft.messages import (
     ChangeMembership,
     Entry,
     EntryKind,
+    Fitness,
     Heartbeat,
     HeartbeatReply,
     PeerDown,
@@ -646,3 +647,18 @@ def test_a_commit_counts_what_the_own_disk_holds_only_if_the_leader_votes() -> N
     core.step(Persisted(ready.sequence))
     core.step(AppendReply(1, 2, 1, True, 2, 0, 0))
     assert core.commit_index == 1
+
+
+def test_a_hung_voter_counts_for_no_majority():
+    core = leader()
+    step(core, Fitness(hung=frozenset({3})))
+    assert change(core, RemoveMember(2)) is RefusalReason.NO_MAJORITY
+    assert change(core, SetRole(2, L)) is RefusalReason.NO_MAJORITY
+    assert change(core, RemoveMember(3)) is None
+
+
+def test_a_hung_learner_gets_no_vote():
+    core = grown()
+    matched(core, 4)
+    step(core, Fitness(hung=frozenset({4})))
+    assert change(core, SetRole(4, V)) is RefusalReason.NOT_CAUGHT_UP

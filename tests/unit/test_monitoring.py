@@ -61,6 +61,11 @@ def in_group(group: int, series: dict[str, str]) -> dict[str, str]:
     return {name.replace("{", labels): values for name, values in series.items()}
 
 
+def unhealthy(job, cause):
+    return {f'rayft_member_unhealthy{{job="{job}", server="2", cause="{cause}"}}': "1x30"}
+
+
+HUNG = {'rayft_member_hung{job="a", instance="1", server="3"}': "1x30"}
 GONE = dict.fromkeys(cluster("a", "VVV"), "1x3 stale")
 # Alert, series, and the jobs for which it fires after twenty minutes.
 CASES = [
@@ -83,6 +88,9 @@ CASES = [
     ("RayftCannotLoseAnotherServer", cluster("a", "VRR"), []),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVVVv"), []),
     ("RayftCannotLoseAnotherServer", cluster("a", "VVv") | cluster("b", "VVVVV"), ["a"]),
+    ("RayftCannotLoseAnotherServer", cluster("a", "VVV") | HUNG, ["a"]),
+    ("RayftServerHung", HUNG | gauges("b", member_hung="0x30"), ["a"]),
+    ("RayftServerSlow", unhealthy("a", "slow_disk") | unhealthy("b", "hung_disk"), ["a"]),
     ("RayftHasNoLeader", cluster("a", "VVV"), []),
     ("RayftHasNoLeader", cluster("a", "VVV", leads=False) | cluster("b", "VVV"), ["a"]),
     ("RayftHasNoLeader", GONE | cluster("b", "VVV"), ["a"]),

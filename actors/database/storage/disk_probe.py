@@ -11,9 +11,10 @@ from contextlib import suppress
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.storage.disk import AppendFile, Disk
 
-__all__ = ["DiskProbe"]
+__all__ = ["PROBE", "DiskProbe"]
 
-PATH = "raft/probe"
+PROBE = "probe"
+_PATH = f"raft/{PROBE}"
 # The file starts over at this size, so that it occupies one block.
 BYTES_MAX = 4096
 
@@ -34,9 +35,8 @@ class DiskProbe:
         with suppress(DiskFailure, OSError):
             if self._file is not None and self._file.size() >= BYTES_MAX:
                 self.close()
-                self._disk.remove(PATH)
             if self._file is None:
-                self._file = self._disk.append(PATH)
+                self._file = self._disk.append(_PATH)
             self._file.write(b".")
 
     def sync(self) -> None:
@@ -46,7 +46,9 @@ class DiskProbe:
                 self._file.sync()
 
     def close(self) -> None:
+        """Remove the file. Release 0.7.0 would take it for a part of the log that is not erased."""
         file, self._file = self._file, None
         if file is not None:
-            with suppress(DiskFailure):
+            with suppress(DiskFailure, OSError):
                 file.close()
+                self._disk.remove(_PATH)

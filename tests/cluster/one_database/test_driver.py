@@ -427,6 +427,8 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
         "ttl_databases_expiring",
         "stuck",
     }
+    times = "sync", "sync_wait", "loop_delay", "majority_round_trip", "replication_wait"
+    items |= {f"{time}_seconds" for time in times}
     parts = ("captured_changes", "graph", "names", "past", "projections", "triggers", "ttl")
     items |= {f"{part}_bytes" for part in parts}
     assert {(r["server id"], r["item"]) for r in records} == {

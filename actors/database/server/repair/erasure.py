@@ -31,6 +31,7 @@ from rayft.actors.database.storage import spares
 from rayft.actors.database.storage.block_files import file_name
 from rayft.actors.database.storage.checkpoint import StoredGraphs
 from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.disk_probe import PROBE
 from rayft.actors.database.storage.purged_graphs import PurgedGraphs
 from rayft.actors.database.storage.roots import opened
 from rayft.actors.database.storage.snapshots import SnapshotStore
@@ -124,7 +125,7 @@ class Erasure:
             if self._clock() > deadline:
                 raise GraphError("the server is behind the leader")
             yield
-        segments = set(_names(self._disk, _LOG)) - {SPARE}
+        segments = set(_names(self._disk, _LOG)) - {SPARE, PROBE}
         yield from self._space.checkpoint()
         # The old ``segments`` end by this index, so a log archive must fetch the entries up to it.
         last = self._replica.applied_index

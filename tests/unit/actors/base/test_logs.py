@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import queue
+import threading
+
 import structlog
 
+from rayft.actors.base import logs
 from rayft.actors.base.logs import REPEATED_MAX, Repetitions
 
 
@@ -29,3 +33,14 @@ def test_what_was_just_said_is_left_out() -> None:
         log(event=number)
     assert len(said._said) == REPEATED_MAX
     assert log(**line) == line
+
+
+def test_a_hung_disk_holds_up_nobody_who_logs(monkeypatch):
+    monkeypatch.setattr(logs, "WRITE_SECONDS_MAX", 0.01)
+    disk_works, lines = threading.Event(), queue.SimpleQueue()
+    file = logs._DetachedFile(lambda text: (disk_works.wait(), lines.put(text)))
+    for number in range(2 * logs.WAITING_LINES_MAX):
+        file.write(str(number))
+    assert file._lines.qsize() <= logs.WAITING_LINES_MAX
+    disk_works.set()
+    assert [lines.get(timeout=60) for _ in range(3)] == ["0", "1", "2"]

@@ -74,6 +74,12 @@ def test_one_after_the_other_and_the_leader_last() -> None:
     assert {r["match_index"] for r in cluster.servers.values()} == {100}
 
 
+def test_a_slow_server_is_named_and_holds_up_nothing():
+    cluster = Cluster(row(1, "leader"), row(2), row(3, notes=[{"kind": "slow", "text": "lags"}]))
+    assert cluster.run()[0].startswith("server 3: lags. Writes may be slow")
+    assert cluster.restarted == [2, 3, 1]
+
+
 def test_one_alone() -> None:
     cluster = Cluster(row(1, "leader"), row(2), row(3))
     cluster.run(3)
@@ -84,6 +90,7 @@ def test_one_alone() -> None:
     "change, reason",
     [
         ({"health": "down"}, "server 3 is down"),
+        ({"health": "hung", "notes": [{"kind": "hung", "text": "its disk"}]}, "server 3: its disk"),
         ({"role": "joining"}, "server 3 is joining"),
         ({"note": "its disk is nearly full"}, "server 3: its disk is nearly full"),
         ({"notes": [{"kind": "damage", "text": "rots"}]}, "server 3: rots"),
