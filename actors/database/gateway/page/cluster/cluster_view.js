@@ -7,6 +7,8 @@ import { button, fill, h } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
 
 const SECONDS = 3;
+const SERVERS = "SHOW SERVERS YIELD *";
+const OWN_QUERY = /^SHOW (TRANSACTIONS|STORAGE INFO|SERVERS YIELD \*|GROUPS)$/;
 const EVENTS = {
   leading: "was the leader when this list began",
   elected: "was elected leader",
@@ -104,7 +106,7 @@ export class ClusterView {
     }
     const age = (seconds) => ({ number: seconds, text: duration(seconds) });
     const rows = transactions
-      .filter((row) => !/^SHOW (TRANSACTIONS|STORAGE INFO|SERVERS|GROUPS)$/.test(row.currentQuery))
+      .filter((row) => !OWN_QUERY.test(row.currentQuery))
       .map((row) => [
         row.currentQuery
           ? h(
@@ -168,7 +170,7 @@ async function describedGroup({ group, servers, leader, databases, status }) {
     return servers.map((id) => ({ id, health: answering.has(id) ? "up" : "down" }));
   };
   const members = (rows) => rows.filter((row) => row.role !== "waiting");
-  const listed = leader ? ask("SHOW SERVERS", {}, where).then(members, unled) : unled();
+  const listed = leader ? ask(SERVERS, {}, where).then(members, unled) : unled();
   const count = databases === 1 ? "one database" : `${databases.toLocaleString()} databases`;
   const about = `It has ${count}${leader && status !== "online" ? `, and is ${status}` : ""}.`;
   return { ...(await described(listed, storage)), title: `Group ${group}`, about };
@@ -186,12 +188,17 @@ async function described(listed, stored) {
   return { servers, facts, failure, leader, refusal, title: "", about: "" };
 }
 
+const isSlow = ({ health, notes }) => health === "up" && notes?.some(({ kind }) => kind === "slow");
+
 function stateOf({ servers, leader }) {
   const up = servers.filter((server) => server.health === "up").length;
   const state = leader
     ? `${nameOf(leader)} leads.`
     : "No server leads: writes wait until a majority is back.";
-  return `${up} of ${servers.length} servers are up. ${state}`;
+  const ailments = servers
+    .filter((server) => server.health === "hung" || isSlow(server))
+    .map((server) => ` ${nameOf(server)} is ${isSlow(server) ? "slow" : "hung"}.`);
+  return `${up} of ${servers.length} servers are up. ${state}${ailments.join("")}`;
 }
 
 function cardsOf(group) {
@@ -207,7 +214,7 @@ function cardsOf(group) {
  */
 async function listServers() {
   try {
-    return await ask("SHOW SERVERS", {}, ON_SYSTEM);
+    return await ask(SERVERS, {}, ON_SYSTEM);
   } catch (error) {
     if (!(error instanceof QueryFailed)) throw error;
   }

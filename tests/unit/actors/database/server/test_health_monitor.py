@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 from little_cluster import LittleCluster
-from rayft.bolt.packstream import unpack
 from structlog.testing import capture_logs
 
 from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, EraseDeletedData
 from rayft.actors.database.storage import disk_probe
+from rayft.bolt.packstream import unpack
 
 
 class Cluster(LittleCluster):
