@@ -26,7 +26,7 @@ __all__ = ["Searched", "as_written"]
 _MARGIN = 1e-9
 _WALK_BYTES = 128
 # Going against a search takes a walk from each output. Unless the formula is required, this ends
-# after about a second of work, and the outputs that are not done keep the search's value.
+# after this many steps, and the outputs that are not done keep the search's value.
 _OPTIONAL_STEPS_MAX = 1 << 23
 
 
@@ -127,10 +127,10 @@ class _Replay:
             self._better.at(exact, owners[done], self._finished(values[done], nodes[done]))
             if length == self._searched.steps_max:
                 break
+            rows, entries, nodes = self._steps(graph, nodes)
             if (steps_left := steps_left - len(nodes)) < 0:
                 exact[owners] = np.nan
                 break
-            rows, entries, nodes = self._steps(graph, nodes)
             owners, terms = owners.take(rows), self._terms.take(entries)
             costs, margin = costs.take(rows) + terms, margins.take(owners)
             values = self._formula.extended(values.take(rows), entries)

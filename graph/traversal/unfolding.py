@@ -42,7 +42,8 @@ _COMPONENT_ENTRIES_MAX = 2_048
 _INNER_MOVES_MAX, _MOVES_MAX = 1 << 20, 1 << 24
 _STATE_BYTES, _MOVE_BYTES = 400, 96
 _STATES_PER_CHECK = 512
-# The work for each state within a component, in the units of ``limits.py``.
+# The work for each state within a component, in the units of ``limits.py``. Copying its trail adds
+# one unit for each byte.
 _STATE_WORK = 4_000
 
 
@@ -171,7 +172,7 @@ def _inner_states(
             raise MustListError
         if not done % _STATES_PER_CHECK:
             paths.budget.check()
-            paths.spend(_STATE_WORK * min(done, _STATES_PER_CHECK))
+            paths.spend(_STATE_WORK * min(done, _STATES_PER_CHECK) + size_bytes)
             held.add(size_bytes)
             size_bytes = 0
         for entry, head, needed, marked in steps.get(node, ()):

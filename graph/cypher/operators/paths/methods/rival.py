@@ -26,7 +26,7 @@ Progress = Generator[tuple[int, list[Chunk]], None, None]
 
 # The work of listing one trail, and of reading one element of a subgraph, in the units of
 # ``traversal/limits.py``.
-_TRAIL_WORK, _READ_WORK = 200, 100
+_TRAIL_WORK, _READ_WORK = 160, 100
 # Any method may do this much work. It is about the fixed cost of a statement that lists paths.
 _FREE_WORK = 1_500_000
 # The rows of the listing are kept while they take less than this, and a quarter of the free memory.
