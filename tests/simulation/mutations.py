@@ -63,13 +63,20 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
-from tests.simulation import lease_mutations, link_mutations, lock_mutations, reader_mutations
+from tests.simulation import (
+    health_mutations,
+    lease_mutations,
+    link_mutations,
+    lock_mutations,
+    reader_mutations,
+)
 from tests.simulation.groups import mutations as group_mutations
 from tests.simulation.groups.run import run_with_groups
 from tests.simulation.process import Process
 from tests.simulation.simulation import (
     Result,
     run_seed,
+    run_with_ailments,
     run_with_branches,
     run_with_checkpoints,
     run_with_damage,
@@ -859,6 +866,12 @@ _ALL = (
     *(
         Mutation(patch, str(patch.__doc__), "Rayft 0.7.0", quick=True, run=run_with_distance)
         for patch in link_mutations.PATCHES
+    ),
+    *(
+        Mutation(
+            patch, str(patch.__doc__), "any check by counts", quick=True, run=run_with_ailments
+        )
+        for patch in health_mutations.PATCHES
     ),
 )
 

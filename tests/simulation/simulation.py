@@ -3,7 +3,7 @@
     phase 1, safety       clients work while everything fails that the swarm promised to fail
     phase 2, liveness     all is healed; within a bound a leader serves and all servers agree;
                           in some runs, links are then loaded (``load.py``), and servers stall
-                          (``stalls.py``)
+                          (``stalls.py``) or ail (``ailments.py``)
     phase 3, durability   the power goes everywhere; what is on the disks must be all that was
                           acknowledged and nothing that was refused
 
@@ -31,6 +31,7 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.storage import block_table, merging
 from rayft.actors.raft.membership import MemberRole, Membership
 from rayft.graph.storage.writes import apply, regrouped
+from tests.simulation.ailments import check_ailments
 from tests.simulation.checks import Checks
 from tests.simulation.clients import Clients
 from tests.simulation.gateway import SimulatedGateway
@@ -50,6 +51,7 @@ __all__ = [
     "Result",
     "World",
     "run_seed",
+    "run_with_ailments",
     "run_with_branches",
     "run_with_checkpoints",
     "run_with_damage",
@@ -240,6 +242,8 @@ class World:
             self._converge("after the load")
         if self.swarm.stalls:
             check_stalls(self)
+        if self.swarm.ailments:
+            check_ailments(self)
         self._phase_durability()
 
     def _add_witness(self) -> None:
@@ -399,6 +403,11 @@ def run_seed(seed: int, options: Options | None = None) -> Result:
         dict(sorted(trace.count.items())),
         trace.last() if failure else [],
     )
+
+
+def run_with_ailments(seed: int) -> Result:
+    """Run a seed with slow and hung disks and slow hosts."""
+    return run_seed(seed, Options(swarm=Swarm.with_ailments(seed)))
 
 
 def run_with_witness(seed: int) -> Result:

@@ -21,6 +21,7 @@ from tests.simulation.simulation import (
     Options,
     World,
     run_seed,
+    run_with_ailments,
     run_with_branches,
     run_with_checkpoints,
     run_with_distance,
@@ -68,6 +69,14 @@ def test_seeds_with_many_checkpoints(processes: Any) -> None:
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("checkpoints that merge") for result in results)
+
+
+@pytest.mark.extended
+def test_seeds_with_slow_and_hung_servers(processes):
+    results = list(processes.imap(run_with_ailments, range(4)))
+    for result in results:
+        assert result.failure is None, report(result)
+    assert any(result.count.get("stopped as status allows") for result in results)
 
 
 @pytest.mark.extended
