@@ -24,6 +24,8 @@ from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.values import semantics
 from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import order_key, rank_of
+from rayft.graph.values.temporal.values import NANOS_PER_DAY, NANOS_PER_SECOND, zone_name
+from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = [
@@ -245,7 +247,36 @@ def _tightened(vector: Vector) -> Vector:
     return vector
 
 
+def _date_time_keys(vector: TemporalVector) -> list[bytes | None] | None:
+    """The ``equality_key`` of each date-time, made without objects.
+
+    Returns None for other values, and for nulls and zones that change their offset.
+    """
+    offsets = [None if zone is None else zone.utcoffset(None) for zone in vector.zones]
+    if (
+        vector.type is not TemporalType.ZONED_DATETIME
+        or None in offsets
+        or vector.null_mask().any()
+    ):
+        return None
+    instant_bytes, offset_bytes = _TEMPORAL_BYTES[semantics.ZONED_DATETIME]
+    seconds = [int(offset.total_seconds()) for offset in offsets if offset is not None]
+    ends = [
+        _integer(offset, offset_bytes) + string_prefix(zone_name(zone) or "") + _STOP
+        for offset, zone in zip(seconds, vector.zones, strict=True)
+    ]
+    tag = _TAGS[semantics.ZONED_DATETIME]
+    return [
+        tag
+        + _integer(day * NANOS_PER_DAY + ticks - seconds[zone] * NANOS_PER_SECOND, instant_bytes)
+        + ends[zone]
+        for day, ticks, _, zone in vector.cells.tolist()
+    ]
+
+
 def _equality_column(vector: Vector) -> list[bytes | None]:
+    if isinstance(vector, TemporalVector) and (keys := _date_time_keys(vector)) is not None:
+        return keys
     vector = _tightened(vector)
     kind = vector.kind
     if kind is Kind.NODE or kind is Kind.RELATIONSHIP:

@@ -57,6 +57,7 @@ from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import check_outcome, check_references, dangling
 from rayft.graph.values.nested.float_lists import FloatLists
+from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply", "names_are_known"]
@@ -171,7 +172,7 @@ def _write_column(
 
 
 def _may_have_nulls(vector: Vector) -> bool:
-    if isinstance(vector, FloatLists):
+    if isinstance(vector, FloatLists | TemporalVector):
         return vector.present is not None
     return vector.valid is not None or not (vector.typed or all(vector.data.tolist()))
 

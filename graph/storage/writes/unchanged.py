@@ -32,6 +32,8 @@ _Setting = SetNodeProperty | SetRelationshipProperty
 _ROWS_MIN = 32
 # The old values of a column are read only if at least half of so many rows are unchanged.
 _SAMPLE_ROWS = 16
+# Up to this many rows, reading all costs little more than reading a sample.
+_UNSAMPLED_ROWS_MAX = 128
 
 
 def without_unchanged(root: Root, step: WriteSet, new_ids: tuple[int, int]) -> tuple[WriteSet, int]:
@@ -87,8 +89,8 @@ def _unchanged_rows(root: Root, setting: _Setting, first_new: int) -> BoolArray:
         return _are_identical(read(ids[some], setting.key), setting.values.take(some))
 
     with suppress(CorruptionError):  # a damaged value may still be overwritten
-        sample = compared(rows[:: len(rows) // _SAMPLE_ROWS])
-        if 2 * np.count_nonzero(sample) >= len(sample):
+        stride = len(rows) // _SAMPLE_ROWS
+        if len(rows) <= _UNSAMPLED_ROWS_MAX or compared(rows[::stride]).mean() >= 0.5:
             for start in range(0, len(rows), CHUNK_ROWS):
                 some = rows[start : start + CHUNK_ROWS]
                 same[some] = compared(some)

@@ -156,3 +156,13 @@ def test_a_value_that_is_only_equal_or_comes_later_is_written(changed):
     stored = graph.value("MATCH (n:N {id: 11}) RETURN properties(n)")
     assert repr(stored) == repr({"id": 11} | _RECORD | changed[-1])
     assert counters.properties_set == (63 + len(changed)) * len(_RECORD)
+
+
+@pytest.mark.parametrize("zone", ["Z", "+05:30", "-08:00", "[UTC]", "[Europe/Berlin]"])
+def test_date_times_of_a_batch_are_found_in_an_index_one_by_one(zone):
+    texts = [f"{1900 + i}-10-27T02:30:{i % 60:02}.{i:09}{zone}" for i in range(200)]
+    graph = Graph("CREATE INDEX FOR (n:N) ON (n.at)")
+    graph.run("UNWIND $texts AS text CREATE (:N {at: datetime(text), text: text})", texts=texts)
+    graph.root = graph.replayed()
+    for text in texts[::25]:
+        assert graph.column("MATCH (n:N {at: datetime($t)}) RETURN n.text", t=text) == [text]
