@@ -19,7 +19,7 @@ import numpy.typing as npt
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.cdc.change_log import OFF
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.write_set import SetNodeProperty, SetRelationshipProperty, Step, WriteSet
 from rayft.graph.values.nested.float_lists import FloatLists, packed_lists
 from rayft.graph.values.temporal.vector import TemporalVector
@@ -36,7 +36,9 @@ _SAMPLE_ROWS = 16
 _UNSAMPLED_ROWS_MAX = 128
 
 
-def without_unchanged(root: Root, step: WriteSet, new_ids: tuple[int, int]) -> tuple[WriteSet, int]:
+def without_unchanged(
+    root: IndexReads, step: WriteSet, new_ids: tuple[int, int]
+) -> tuple[WriteSet, int]:
     """Return a write set with the same effect on ``root``, and the number of values left out.
 
     ``new_ids`` are the node id and the relationship id from which entities are probably new. Their
@@ -58,7 +60,7 @@ def without_unchanged(root: Root, step: WriteSet, new_ids: tuple[int, int]) -> t
     return (thin, left_out) if (left_out := step.rows - thin.rows) else (step, 0)
 
 
-def _thinned(root: Root, settings: list[_Setting], first_new: int) -> list[_Setting]:
+def _thinned(root: IndexReads, settings: list[_Setting], first_new: int) -> list[_Setting]:
     """Drop the unchanged rows from the settings of one kind of entity."""
     same = [_unchanged_rows(root, each, first_new) for each in settings]
     if not any(map(np.any, same)):
@@ -78,7 +80,7 @@ def _thinned(root: Root, settings: list[_Setting], first_new: int) -> list[_Sett
     ]
 
 
-def _unchanged_rows(root: Root, setting: _Setting, first_new: int) -> BoolArray:
+def _unchanged_rows(root: IndexReads, setting: _Setting, first_new: int) -> BoolArray:
     """Return a mask of the rows whose value is certainly the stored one, and is not null."""
     ids, same = setting.ids, np.zeros(len(setting.ids), np.bool_)
     if len(rows := np.flatnonzero(ids < first_new)) < _ROWS_MIN:
