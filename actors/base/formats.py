@@ -68,6 +68,7 @@ __all__ = [
     "HEALTH_FIGURES",
     "IDENTITIES",
     "JOINED_PARTS",
+    "KEEP_ALIVE",
     "KEPT_TRIGGER_RUNS",
     "LABEL_SETS",
     "LOST_GROUPS",
@@ -178,6 +179,8 @@ HEALTH_FIGURES = 9
 BULK_CALLS = 9
 # From this format on, one request of a restore may hold several parts.
 JOINED_PARTS = 9
+# From this format on, a gateway can keep a transaction alive while it holds rows for the client.
+KEEP_ALIVE = 9
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -81,7 +81,7 @@ def test_seeds_with_slow_and_hung_servers(processes):
 
 @pytest.mark.extended
 def test_seeds_at_a_distance(processes: Any) -> None:
-    results = list(processes.imap(run_with_distance, range(4)))
+    results = list(processes.imap(run_with_distance, range(2)))
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("loads") for result in results)

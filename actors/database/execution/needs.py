@@ -56,6 +56,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.Commit: OpenTo.USER,  # the rights of its queries are also checked again
     requests.Rollback: OpenTo.GATEWAY,
     requests.Release: OpenTo.GATEWAY,
+    requests.KeepAlive: OpenTo.GATEWAY,
     requests.Outcome: OpenTo.GATEWAY,
     requests.Cancel: OpenTo.GATEWAY,
     requests.Vouch: OpenTo.GATEWAY,

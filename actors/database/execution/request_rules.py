@@ -14,6 +14,7 @@ from rayft.actors.database.rpc.requests import (
     Cancel,
     Commit,
     Discard,
+    KeepAlive,
     Pull,
     Release,
     Rollback,
@@ -26,12 +27,17 @@ __all__ = ["accept", "proceed"]
 def accept(executor: Executor, gateway: int, request: Any, now: float) -> RequestContext | None:
     """Create a request's context, with its deadline and its open transaction.
 
-    Release, Cancel and Rollback need no privilege, so they are handled here, and None is returned.
+    Release, KeepAlive, Cancel and Rollback need no privilege, so they are handled here, and None is
+    returned.
     """
     kind, transactions = type(request), executor.transactions
     if kind is Release:
         if transaction := transactions.find(gateway, request.transaction):
             transactions.close(transaction)
+        return None
+    if kind is KeepAlive:
+        if transaction := transactions.find(gateway, request.transaction):
+            transaction.used_at = now
         return None
     if kind is Cancel:
         transactions.close_clients(gateway, request.connection)

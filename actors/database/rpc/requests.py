@@ -33,6 +33,7 @@ __all__ = [
     "FindDatabase",
     "FreeMemory",
     "Identify",
+    "KeepAlive",
     "KeepCatalog",
     "MoveStep",
     "MovedHead",
@@ -211,6 +212,12 @@ class Rollback(Request, kw_only=True, tag=6):
 
 class Release(Request, kw_only=True, tag=7):
     """Close a transaction that has not written, and that the gateway has ended. No reply."""
+
+    transaction: int
+
+
+class KeepAlive(Request, kw_only=True, tag=15):
+    """Tell a transaction that its client is reading rows that the gateway holds. No reply."""
 
     transaction: int
 

@@ -27,14 +27,15 @@ _SCALE_MAX = 256
 class ReadAhead:
     """The pace of one result, and its surplus rows.
 
-    ``has_records`` says that each row is a message of its own. Other rows are not read ahead.
+    Without ``holds_rows``, only the size of the replies grows, and no row is read ahead. With it,
+    each row must be a message of its own.
     """
 
     # The open results of this process, which share ``READ_AHEAD_BYTES_MAX``.
     _open: ClassVar[WeakSet[ReadAhead]] = WeakSet()
 
-    def __init__(self, *, has_records: bool) -> None:
-        self._has_records = has_records
+    def __init__(self, *, holds_rows: bool) -> None:
+        self._holds_rows = holds_rows
         self._pace = Pace(_SCALE_MAX)
         # The server's last reply while some of its rows are left, their number and their offset.
         self.held: Reply | None = None
@@ -45,7 +46,7 @@ class ReadAhead:
         """The request for a client that wants ``rows`` rows (-1: all), if none are held."""
         share = min(limits.READ_AHEAD_BYTES_MAX // len(self._open), limits.LARGE_REPLY_BYTES_MAX)
         scale = self._pace.scale
-        if rows > 0 and self._has_records:
+        if rows > 0 and self._holds_rows:
             rows = min(rows * scale, max(rows, limits.READ_AHEAD_ROWS_MAX))
         return Pull(cursor=cursor, rows=rows, bytes_max=min(scale * limits.REPLY_BYTES_MAX, share))
 

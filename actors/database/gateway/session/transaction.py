@@ -41,6 +41,7 @@ from rayft.actors.database.rpc.requests import (
     Begin,
     Commit,
     Discard,
+    KeepAlive,
     Pull,
     ReadPart,
     Release,
@@ -59,6 +60,9 @@ from rayft.graph.cypher.syntax.gds_names import CHANGES_CATALOG
 __all__ = ["GatewayTransaction", "StatementResult"]
 
 ROLLBACK_SECONDS_MAX = 5.0
+# While a client reads rows that the gateway holds, its server is told so at this interval. The
+# transaction would otherwise count as idle, and lose its locks or end.
+KEEP_ALIVE_SECONDS = 0.5
 _NOT_COMMITTED = (Status.ABSENT, Status.NOT_LEADER)
 
 
@@ -72,6 +76,7 @@ class StatementResult(Struct):
     server: int = 0
     committed: bool = False  # the statement has written, and is committed
     ahead: ReadAhead | None = None  # set once rows are fetched from another host
+    asked_at: float = 0.0  # when that host last heard that the client is reading
 
 
 class GatewayTransaction:
@@ -298,23 +303,33 @@ class GatewayTransaction:
 
         ``has_records`` says that each row comes as a message of its own, and not in columns.
         """
-        ahead, view = result.ahead, self._delivery.view
         if rows is None:
-            summary = ahead.discard() if ahead is not None else None
-            result.reply = summary or (
-                yield from self._fetch(result, Discard(cursor=result.cursor))
-            )
-        elif result.server < 0 or result.server == view.home:
+            summary = result.ahead.discard() if result.ahead is not None else None
+            request = Discard(cursor=result.cursor)
+            result.reply = summary or (yield from self._fetch(result, request))
+        elif result.server < 0 or result.server == self._delivery.view.home:
             result.reply = yield from self._fetch(result, Pull(cursor=result.cursor, rows=rows))
         else:
-            if ahead is None:
-                ahead = result.ahead = ReadAhead(has_records=has_records)
-            if ahead.held is None:
-                started = view.clock()
-                reply = yield from self._fetch(result, ahead.request(result.cursor, rows))
-                ahead.hold(reply, view.clock() - started)
-            result.reply = ahead.take(rows)
+            result.reply = yield from self._fetch_from_afar(result, rows, has_records)
         return result.reply
+
+    def _fetch_from_afar(
+        self, result: StatementResult, rows: int, has_records: bool
+    ) -> Steps[Reply]:
+        view = self._delivery.view
+        if (ahead := result.ahead) is None:
+            holds_rows = has_records and view.has_format(result.server, formats.KEEP_ALIVE)
+            ahead = result.ahead = ReadAhead(holds_rows=holds_rows)
+        now = view.clock()
+        if ahead.held is None:
+            reply = yield from self._fetch(result, ahead.request(result.cursor, rows))
+            ahead.hold(reply, view.clock() - now)
+            result.asked_at = now
+        elif now - result.asked_at > KEEP_ALIVE_SECONDS:
+            identity = result.cursor if self.begin.autocommit else self.begin.id
+            self._notify(KeepAlive(transaction=identity, group=self.group), result.server)
+            result.asked_at = now
+        return ahead.take(rows)
 
     def _fetch(self, result: StatementResult, request: Pull | Discard) -> Steps[Reply]:
         try:

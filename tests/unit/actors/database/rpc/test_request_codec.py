@@ -76,7 +76,7 @@ def test_tags_on_the_wire_do_not_change():
     tags = {kind.__struct_config__.tag: kind.__name__ for kind in KINDS}
     assert " ".join(f"{tag}:{name}" for tag, name in sorted(tags.items())) == (
         "1:Begin 2:Run 3:Pull 4:Discard 5:Commit 6:Rollback 7:Release 8:Cancel 9:Outcome 10:Settle "
-        "11:ReadPart 12:ShowTransactions 13:Terminate 14:QueryStatistics "
+        "11:ReadPart 12:ShowTransactions 13:Terminate 14:QueryStatistics 15:KeepAlive "
         "20:RaftInfo 21:StorageInfo 22:Administer "
         "23:Restart 24:Vouch 25:WatchReaders 28:FreeMemory 29:EraseDeletedData "
         "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
