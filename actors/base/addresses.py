@@ -14,10 +14,17 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass
 
-from rayft.actors.base.config import PORT_MAX, host_key, host_problem
+from rayft.actors.base.config import PORT_MAX, host_key, host_problem, is_loopback
 from rayft.actors.raft.membership import Membership
 
-__all__ = ["ServerLocation", "directories_of", "join_host_port", "parse_address", "write_host_port"]
+__all__ = [
+    "ServerLocation",
+    "directories_of",
+    "is_on_network",
+    "join_host_port",
+    "parse_address",
+    "write_host_port",
+]
 
 _ADDRESS = re.compile(r"(?:\[(?P<six>[^\[\]]+)\]|(?P<host>[^\[\]:]+)):(?P<port>[0-9]{1,5})")
 _DIRECTORY = re.compile(r"[0-9a-f]{16}")
@@ -61,6 +68,14 @@ def parse_address(text: str, port_name: str = "port") -> tuple[str, int]:
     if not 1 <= port <= PORT_MAX:
         raise ValueError(f"{port} is not a port. Give one from 1 to {PORT_MAX}")
     return host, port
+
+
+def is_on_network(address: str) -> bool:
+    """Whether ``host:port`` is a valid address, and no loopback address."""
+    try:
+        return not is_loopback(parse_address(address)[0])
+    except ValueError:
+        return False
 
 
 def join_host_port(host: str, port: int) -> str:

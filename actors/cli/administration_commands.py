@@ -40,7 +40,11 @@ from rayft.actors.cli.command_client import (
 from rayft.actors.cli.rolling_restart import MEMBERS, NotHealthy, restart_servers
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
-from rayft.actors.database.statements.administration import SERVER_COLUMNS, parse_server_action
+from rayft.actors.database.statements.administration import (
+    SERVER_COLUMNS,
+    YIELDED_SERVER_COLUMNS,
+    parse_server_action,
+)
 from rayft.actors.tools.backup.remote_directory import UNKNOWN_STATEMENT, system_of
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import (
@@ -126,7 +130,7 @@ def _servers(group: int | None, address: str) -> None:
             _rows_of_all_groups(ask) if group is None else (_rows(partial(ask, group=group)), [])
         )
     if rows:
-        _print_table(["group"] * ("group" in rows[0]) + SERVER_COLUMNS, rows)
+        _print_table(["group"] * ("group" in rows[0]) + _with_zone(SERVER_COLUMNS, rows), rows)
     if problems:
         raise NotNow("\n".join(problems))
 
@@ -258,7 +262,7 @@ def _print_status(groups: dict[int, ClusterStatus], as_json: bool) -> None:
             row["may_be_stopped"] = "yes" if row["may_be_stopped"] else "no"
             row["behind"] = "unknown" if row["behind"] is None else row["behind"]
         if rows:
-            _print_table(list(rows[0]), rows)
+            _print_table(_with_zone([key for key in rows[0] if key != "zone"], rows), rows)
     if (databases := groups[FIRST_GROUP].databases) is not None and databases.summary:
         click.echo(f"\n{databases.summary}")
     if whole["problems"]:
@@ -484,8 +488,8 @@ def _change(ask: StatementSender, statement: ServerAction) -> None:
 
 
 def _rows(ask: StatementSender) -> list[dict[str, Any]]:
-    columns = [*SERVER_COLUMNS, "notes"]  # release 0.3.0 has no column "notes"
-    return [dict(zip(columns, row, strict=False)) for row in ask("SHOW SERVERS YIELD *")]
+    rows = ask("SHOW SERVERS YIELD *")
+    return [{"zone": None, **dict(zip(YIELDED_SERVER_COLUMNS, row, strict=False))} for row in rows]
 
 
 def _groups(ask: StatementSender) -> list[dict[str, Any]]:
@@ -572,6 +576,11 @@ def _progress(row: dict[str, Any], old_id: int) -> str:
     note = f"; {row['note']}" if row["note"] else ""
     waits = f"; server {old_id} has not been removed yet" if old_id else ""
     return f"server {row['id']}: {row['role']}, {row['health']}, {behind}{note}{waits}"
+
+
+def _with_zone(columns: list[str], rows: list[dict[str, Any]]) -> list[str]:
+    """Insert the column ``zone`` after the id, if any server has a zone."""
+    return [columns[0], "zone", *columns[1:]] if any(row["zone"] for row in rows) else columns
 
 
 def _print_table(columns: list[str], rows: list[dict[str, Any]]) -> None:

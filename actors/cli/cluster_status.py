@@ -11,6 +11,7 @@ from types import MappingProxyType
 from typing import Any
 
 from rayft.actors.base.server_notes import NoteKind, notes_of_row
+from rayft.actors.base.zones import ZoneTolerance, worst_of, zone_tolerance
 from rayft.actors.database.statements.refused_writes import refusal_text
 from rayft.actors.tools.backup.remote_directory import listed
 
@@ -52,6 +53,7 @@ class ServerStatus:
     may_be_stopped: bool  # a majority remains without this server
     bolt_address: str
     note: str
+    zone: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +93,7 @@ class ClusterStatus:
     refused_writes: str = ""
     databases: DatabasesStatus | None = None  # None: unknown
     slow: tuple[int, ...] = ()  # the servers whose disk, host or network is slow
+    zone_tolerance: ZoneTolerance | None = None  # None without zones, or without a leader
 
     @property
     def summary(self) -> str:
@@ -98,7 +101,22 @@ class ClusterStatus:
         if self.leader is None:
             return self.state()
         fragile = "If a server that is up to date stops, nothing can be written."
-        return f"{self.state()} {self.tolerance() or fragile}"
+        return _sentences(self.state(), self.tolerance() or fragile, self.zone_loss())
+
+    def zone_loss(self, whole: str = "the cluster") -> str:
+        """Say whether the loss of one zone would stop writes; empty if no server has a zone."""
+        found = self.zone_tolerance
+        if found is None:
+            return ""
+        if found.survives:
+            return f"{whole.capitalize()} survives the loss of any one zone."
+        if found.needed:
+            zones = " or ".join(found.needed)
+            return f"{whole.capitalize()} does not survive the loss of zone {zones}."
+        return (
+            f"{_named(found.unplaced)} without --zone, so it is unknown whether {whole} survives "
+            "the loss of a zone."
+        )
 
     def tolerance(self) -> str:
         """Say how many servers can be stopped safely; empty if none can."""
@@ -170,13 +188,18 @@ def status_of(
             may_be_stopped=leader is not None and spare >= (row["id"] in current),
             bolt_address=row["bolt_address"] or "",
             note=row["note"] or "",
+            zone=row.get("zone") or "",
         )
         for row in servers
     )
     refused = used.get((leader, "refused_writes"), "")
     problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
     slow = tuple(row["id"] for row in members if _is_slow(row))
-    return ClusterStatus(shown, leader, max(0, spare), problems, term, refused, slow=slow)
+    status = ClusterStatus(shown, leader, max(0, spare), problems, term, refused, slow=slow)
+    if leader is None or not any(server.zone for server in shown):
+        return status
+    working = {server.id: server.zone for server in shown if server.id in current}
+    return replace(status, zone_tolerance=zone_tolerance(working, len(voters), current - serving))
 
 
 def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
@@ -219,11 +242,17 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     careful = "Stop only a server whose field may_be_stopped is true."
     future = replace(first, slow=slow).tolerance() or careful
     whole["summary"] = f"There are {len(groups)} groups. {state} {future}"
-    whole["groups"] = [
-        {"group": number, **status.as_json(), "summary": status.state(f"group {number}")}
-        for number, status in groups.items()
-    ]
+    judged = [status.zone_tolerance for status in groups.values()]
+    whole["zone_tolerance"] = asdict(worst_of(judged)) if any(judged) else None
+    whole["groups"] = []
+    for number, status in groups.items():
+        summary = _sentences(status.state(f"group {number}"), status.zone_loss(f"group {number}"))
+        whole["groups"].append({"group": number, **status.as_json(), "summary": summary})
     return whole
+
+
+def _sentences(*texts: str) -> str:
+    return " ".join(filter(None, texts))
 
 
 def _is_slow(row: Row) -> bool:

@@ -43,7 +43,9 @@ COMMANDS = {
 # that matches.
 _SUBJECTS = {
     "General flags": "port|durability|servers|check_only|version|help",
-    "Flags for the cluster": "server_id|coordination|raft|join|channel|preferred|transport",
+    "Flags for the cluster": (
+        "server_id|coordination|raft|join|channel|zone|preferred|keep_leader|transport"
+    ),
     "Flags for connections": "bolt",
     "Flags for logins": "auth|insecure",
     "Flags for LOAD CSV": "import",

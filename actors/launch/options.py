@@ -78,6 +78,7 @@ from rayft.actors.launch.query_options import (
     read_query_options,
 )
 from rayft.actors.launch.server_plan import ServerPlan
+from rayft.actors.launch.zone_options import NO_ZONES, Zones, read_preferred_leaders, read_zones
 
 __all__ = [
     "BAD_CONFIGURATION_STATUS",
@@ -119,10 +120,11 @@ class LaunchOptions:
     bolt: BoltSettings = DEFAULT_BOLT
     channel_port: int | None = None  # see ``channel_ports.py``
     check_only: bool = False  # nothing is to be started
-    preferred_leaders: tuple[int, ...] = ()  # servers that should lead, best first
+    preferred_leaders: tuple[int | str, ...] = ()  # ids and zones that should lead, best first
     servers: int | None = None  # the wanted number of servers on this machine
     transport: str = "sockets"  # one of TRANSPORTS
     keep_leader: bool = False  # the leadership moves by itself only if the leader fails
+    zones: Zones = NO_ZONES
 
     def validate(self) -> None:
         """Check what can be checked without a file. Raises :class:`ConfigurationError`."""
@@ -130,6 +132,12 @@ class LaunchOptions:
         if self.servers is not None and not 1 <= self.servers <= LOCAL_SERVERS_MAX:
             message = f"{self.servers} is not from 1 to {LOCAL_SERVERS_MAX}"
             refuse_flag("--servers", message, "choose 1, 3 or 5")
+        zone = next((entry for entry in self.preferred_leaders if isinstance(entry, str)), "")
+        if zone and self.zones == NO_ZONES:
+            message = f"{shown(zone)} is not a server id, and no --zone is given"
+            refuse_flag(
+                "--preferred_leader", message, "write an id, or give each server its --zone"
+            )
         if self.transport not in TRANSPORTS:
             message = f"{shown(self.transport)} is not a valid transport"
             refuse_flag("--transport", message, f"choose {' or '.join(TRANSPORTS)}")
@@ -178,10 +186,11 @@ class LaunchPlan:
     removed: tuple[int, ...] = ()  # servers that are not started, since they were removed
     queries: QuerySettings = DEFAULT_QUERIES
     bolt: BoltSettings = DEFAULT_BOLT
-    preferred_leaders: tuple[int, ...] = ()  # as in LaunchOptions
+    preferred_leaders: tuple[int | str, ...] = ()  # as in LaunchOptions
     grows: bool = False  # whether the command adds its new servers to the cluster
     transport: str = "sockets"  # as in LaunchOptions
     keep_leader: bool = False  # as in LaunchOptions
+    zones: Zones = NO_ZONES  # as in LaunchOptions
 
     def added(self, server_id: int, host: str, rpc_port: int) -> ServerPlan:
         """Plan a server that is added to the cluster while this command runs."""
@@ -273,15 +282,6 @@ def _integer(flag: str, text: str) -> int:
     return int(text)
 
 
-def _server_ids(flag: str, text: str) -> tuple[int, ...]:
-    ids = tuple(_integer(flag, part.strip()) for part in text.split(",")) if text else ()
-    if 0 in ids or len(set(ids)) < len(ids):
-        refuse_flag(
-            flag, f"{shown(text)} is not a list of distinct server ids", "write it like 2 or 2,1"
-        )
-    return ids
-
-
 _LAUNCH_FLAGS = (
     Flag(
         "--servers",
@@ -371,12 +371,21 @@ _LAUNCH_FLAGS = (
         "each timer tick is a Ray actor call, which takes more processor time.",
     ),
     Flag(
+        "--zone",
+        setting="zones",
+        parse=read_zones,
+        metavar="NAME",
+        help="The place that may fail together with this server, such as its availability zone or "
+        "its region. To give all hosts the same flag, list the zones by server id: "
+        "1=east,2=west,3=north.",
+    ),
+    Flag(
         "--preferred_leader",
         setting="preferred_leaders",
-        parse=_server_ids,
-        metavar="N[,N...]",
-        help="Id of the server that should lead whenever it is healthy. List several ids in order "
-        "of preference. Give the same list to every server.",
+        parse=read_preferred_leaders,
+        metavar="N|ZONE[,...]",
+        help="Id of the server that should lead whenever it is healthy, or the zone whose servers "
+        "should. List several in order of preference. Give the same list to every server.",
     ),
     Flag(
         "--keep_leader",
@@ -500,6 +509,9 @@ def plan_launch(options: LaunchOptions) -> LaunchPlan:
     if mode == "one" or coordination.all_loopback:
         warnings += bolt_warnings(options.bolt)
     warnings += access_warnings(options.bolt_address, options.bolt)
+    if options.zones != NO_ZONES:
+        ids = (server.member.server_id for server in servers)
+        warnings += [f"--zone does not list server {n}" for n in ids if not options.zones.of(n)]
     plan = LaunchPlan(
         mode,
         coordination,
@@ -516,6 +528,7 @@ def plan_launch(options: LaunchOptions) -> LaunchPlan:
         grows=options.servers is not None,
         transport=options.transport,
         keep_leader=options.keep_leader,
+        zones=options.zones,
     )
     plan.validate()
     return plan

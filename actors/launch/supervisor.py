@@ -407,6 +407,7 @@ class Supervisor:
             preferred_leaders=self._plan.preferred_leaders,
             usual_leader=plan.usual_leader,
             keeps_leader=self._plan.keep_leader,
+            zone=self._plan.zones.of(server_id),
             group=plan.group,
             transport=self._plan.transport,
         )

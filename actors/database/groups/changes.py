@@ -9,6 +9,7 @@ from uuid import UUID, uuid5
 from msgspec import Struct, structs
 
 from rayft.actors.base.config import SERVERS_MAX
+from rayft.actors.base.zones import spread
 from rayft.actors.database.databases.catalog import (
     FIRST_GROUP,
     GROUP_MAX,
@@ -40,7 +41,8 @@ _GROUPS_PER_HOST_MAX: Final = 32
 class CreateGroup(Struct, frozen=True, tag=True):
     uuid: str
     hosts: dict[int, str]  # the addresses of the running hosts that may hold graphs, by server id
-    servers: tuple[int, ...] = ()  # empty selects the least loaded hosts
+    servers: tuple[int, ...] = ()  # empty selects the least loaded hosts of different zones
+    zones: dict[int, str] = {}  # of the hosts; a leader of format 8 ignores them
 
 
 class DropGroup(Struct, frozen=True, tag=True):
@@ -119,7 +121,8 @@ def decide_group(
 
 def _create(change: CreateGroup, catalog: Catalog, first_leader: int) -> Catalog:
     load = Counter(server for group in catalog.groups for server in group.servers)
-    servers = change.servers or sorted(change.hosts, key=lambda one: (load[one], one))[:_SERVERS]
+    by_load = sorted(change.hosts, key=lambda one: (load[one], one))
+    servers = change.servers or spread(by_load, change.zones, _SERVERS)
     if len(set(servers)) < len(servers) or not 1 <= len(servers) <= SERVERS_MAX:
         raise refused(f"A group must have 1 to {SERVERS_MAX} different servers")
     if not change.servers and (len(servers) == 2 or len(servers) < min(len(load), _SERVERS)):

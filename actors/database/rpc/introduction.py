@@ -45,6 +45,7 @@ class Introduction:
     pid: int = 0
     pulse: str = ""
     group: int = 0  # server: the number of its Raft group
+    zone: str = ""  # server: see ``base/zones.py``
 
     @property
     def name(self) -> str:

@@ -116,6 +116,7 @@ class PeerMet:
     format: int = formats.NEWEST
     version: str = ""
     witness: bool = False
+    zone: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,7 +174,7 @@ class Administrator:
     Args:
         core: the Raft core, which is given membership changes, reads and transfers.
         reply: sends a reply to a gateway.
-        place, incarnation: this server's location, and how often it has been started.
+        place, zone, incarnation: this server's location, and how often it has been started.
         silent_ms: the time without an answer after which a server counts as down.
         unhealthy: returns the servers' health problems, by id.
         has_users: returns whether the cluster has users, so that clients should have to log on.
@@ -187,6 +188,7 @@ class Administrator:
         reply: Callable[[int, Reply], None],
         *,
         place: ServerLocation = ServerLocation(),  # noqa: B008  # immutable
+        zone: str = "",
         incarnation: int = 0,
         silent_ms: int = 1000,
         unhealthy: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict,
@@ -201,7 +203,8 @@ class Administrator:
         self._unhealthy = unhealthy
         self._has_users = has_users
         self.health = health or HealthMonitor(core, MonitorSettings(), MonitorPorts())
-        me = PeerRecord(place, alive=True, incarnation=incarnation, version=installed_version())
+        version = installed_version()
+        me = PeerRecord(place, alive=True, incarnation=incarnation, version=version, zone=zone)
         self.met: dict[int, PeerRecord] = {core.server_id: me}
         self.refusal = ""  # if set, the reason why all changes to servers are refused
         # The addresses, by id, of servers to be added that have not started.
@@ -237,7 +240,7 @@ class Administrator:
             if isinstance(event, PeerMet):
                 known.place, known.alive, known.note = event.place, True, ""
                 known.incarnation, known.version = event.incarnation, event.version
-                known.witness, known.format = event.witness, event.format
+                known.witness, known.format, known.zone = event.witness, event.format, event.zone
                 known.connected = None if known.connected is None else {}
                 self._note_at = 0.0
             elif isinstance(event, GatewayMet):

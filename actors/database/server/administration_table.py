@@ -13,7 +13,7 @@ from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
 from rayft.actors.database.health.verdict import Ailment
-from rayft.actors.database.statements.administration import SERVER_COLUMNS
+from rayft.actors.database.statements.administration import SERVER_COLUMNS, YIELDED_SERVER_COLUMNS
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.election import UNAPPLIED_MAX
 from rayft.actors.raft.membership import MemberEntry, MemberRole
@@ -57,6 +57,7 @@ class PeerRecord:
     unapplied: int = 0  # the number of committed entries that the peer reports as unapplied
     witness: bool = False  # the server keeps the log and no graph
     format: int = formats.OLDEST_PEER  # the newest one that it reads
+    zone: str = ""
 
 
 def server_rows(
@@ -74,7 +75,7 @@ def server_rows(
 
     ``unhealthy`` has the problems that the servers have reported, and ``verdict`` those that were
     measured. ``has_users`` says whether clients should have to log on. ``with_notes`` adds the
-    column ``notes``, which has the kind of each note.
+    columns ``notes``, which has the kind of each note, and ``zone``.
     """
     membership, status = core.membership, core.status()
     progress = {p.peer: p for p in status.progress}
@@ -120,7 +121,8 @@ def server_rows(
         row[_NOTE_COLUMN] = joined(notes)
         if with_notes:
             row.append([{"kind": str(kind), "text": text} for kind, text in notes])
-    return [*SERVER_COLUMNS, "notes"] if with_notes else list(SERVER_COLUMNS), rows
+            row.append(met.get(row[0], PeerRecord()).zone or None)
+    return list(YIELDED_SERVER_COLUMNS if with_notes else SERVER_COLUMNS), rows
 
 
 def _problems(*texts: str) -> list[ServerNote]:

@@ -521,6 +521,7 @@ class Assembly(Keeper):
             self.core,
             lambda gateway, reply: self._links.reply(gateway, [reply]),
             place=ServerLocation(settings.address, identity.directory),
+            zone=settings.zone,
             incarnation=identity.incarnation,
             silent_ms=settings.election_timeout_max_ms,
             unhealthy=lambda: self.machine.unhealthy(),

@@ -17,6 +17,7 @@ from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote, is_obstacle
+from rayft.actors.base.zones import preference
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.health.figures import Choice, Figures, HealthNote, Probe, ProbeReply
 from rayft.actors.database.health.leadership import (
@@ -51,7 +52,7 @@ ENTRY_BYTES_MAX, BAD_LINK_BYTES_PER_MS = 2**20, 100
 class MonitorSettings:
     """The operator's wishes about the leader, and the times that apply."""
 
-    preferred: tuple[int, ...] = ()  # server ids, the most preferred first
+    preferred: tuple[int | str, ...] = ()  # server ids and zones, the most preferred first
     usual_leader: int = 0  # the server that leads this group if all groups are balanced
     keeps_leader: bool = False  # the leadership moves only away from a hung server
     silent_ms: int = 1000  # the time without an answer after which a server counts as down
@@ -272,7 +273,7 @@ class HealthMonitor:
                 server,
                 is_current,
                 has_problem=any(map(is_obstacle, notes.get(server, ()))),
-                preference=preferred.index(server) if server in preferred else len(preferred),
+                preference=preference(preferred, server, met.get(server, PeerRecord()).zone),
                 distance_ms=self._distance_ms(server, working),
                 is_usual=server == self.settings.usual_leader,
                 has_failed=server == self._patience.tried,

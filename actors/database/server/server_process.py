@@ -339,9 +339,9 @@ class ServerProcess:
             if self._transport.meet(newcomer):
                 place = ServerLocation(newcomer.address, directory)
                 peers, peer_format, version = newcomer.peers, newcomer.format, newcomer.version
-                kind = newcomer.witness
+                kind, zone = newcomer.witness, newcomer.zone
                 self._mailbox.post(
-                    PeerMet(server_id, incarnation, place, peers, peer_format, version, kind)
+                    PeerMet(server_id, incarnation, place, peers, peer_format, version, kind, zone)
                 )
         elif sender.is_stranger(server_id, directory):
             self._refuse(newcomer, LOST, lost_directory_text(server_id))
@@ -395,6 +395,7 @@ class ServerProcess:
             "pid": os.getpid(),
             "pulse": self._pulse.path,
             "group": self._settings.group,
+            "zone": self._settings.zone,
         }
 
     def watch(self) -> dict[str, str] | None:

@@ -32,7 +32,7 @@ class ServerSettings:
     # The newest data format that this server reads and writes (``formats.py``).
     newest_format: int = formats.NEWEST
     channel_port: int = 0  # the TCP port for other hosts; 0 if all servers are on this host
-    preferred_leaders: tuple[int, ...] = ()  # the most preferred first
+    preferred_leaders: tuple[int | str, ...] = ()  # ids and zones, the most preferred first
     # See ``raft/lease.py``. With 0, every linearizable read needs a confirmation by a majority.
     read_lease_ms: int = limits.READ_LEASE_MS
     transport: str = "sockets"  # with "ray", messages and ticks are sent as Ray actor calls
@@ -41,3 +41,4 @@ class ServerSettings:
     keeps_leader: bool = False  # see ``--keep_leader``
     # The limit up to which the lease grows between distant hosts; 0 if the lease is fixed.
     read_lease_max_ms: int = 0
+    zone: str = ""  # see ``base/zones.py``

@@ -10,7 +10,7 @@ from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax.commands import AddServer, Command, ReplaceServer, ServerAction
 from rayft.graph.errors import CypherSyntaxError
 
-__all__ = ["SERVER_COLUMNS", "checked", "parse_server_action"]
+__all__ = ["SERVER_COLUMNS", "YIELDED_SERVER_COLUMNS", "checked", "parse_server_action"]
 
 # The columns of SHOW SERVERS; docs/guides/membership.md explains them.
 SERVER_COLUMNS = [
@@ -26,6 +26,8 @@ SERVER_COLUMNS = [
     "incarnation",
     "version",
 ]
+# The columns of SHOW SERVERS YIELD *. Leaders of older releases leave out the last ones.
+YIELDED_SERVER_COLUMNS = [*SERVER_COLUMNS, "notes", "zone"]
 
 
 def parse_server_action(text: str) -> ServerAction:

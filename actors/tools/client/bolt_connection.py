@@ -71,7 +71,6 @@ _HELLO = encode_request(
 )
 _RESET = encode_request(RequestTag.RESET)
 _GOODBYE = encode_request(RequestTag.GOODBYE)
-_ROUTE = encode_request(RequestTag.ROUTE, _pack({}), _pack([]), _pack({}))
 _COMMIT, _ROLLBACK = encode_request(RequestTag.COMMIT), encode_request(RequestTag.ROLLBACK)
 
 
@@ -237,9 +236,9 @@ class BoltConnection:
     def rollback(self) -> None:
         self._send(_ROLLBACK)
 
-    def route(self) -> dict[str, Any]:
-        """Send ROUTE, and return the reply with the routing table."""
-        self._send(_ROUTE)
+    def route(self, context: Mapping[str, str]) -> dict[str, Any]:
+        """Send ROUTE with a routing context, and return the reply with the routing table."""
+        self._send(encode_request(RequestTag.ROUTE, _pack(dict(context)), _pack([]), _pack({})))
         try:
             return self.succeeded()
         except Refused:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import re
 from dataclasses import dataclass, replace
-from urllib.parse import urlsplit
+from urllib.parse import parse_qs, urlsplit
 
 from rayft.actors.base.addresses import write_host_port
 
@@ -47,10 +47,11 @@ class ClusterAddress:
     scheme: str
     host: str
     port: int
+    policy: str = ""  # the zones in which the client wants to read, from ``?policy=``
 
     @classmethod
     def parse(cls, text: str) -> ClusterAddress:
-        """Parse ``[scheme://]host[:port]``. Raises ``ValueError``, which names the remedy."""
+        """Parse ``[scheme://]host[:port][?policy=zone]``. Raises ``ValueError`` with the remedy."""
         if "@" in text:  # the text may contain a password, so the error omits it
             raise ValueError(
                 f"an address cannot contain a login; use the variables {USERNAME_VARIABLE} and "
@@ -71,7 +72,7 @@ class ClusterAddress:
                 f"'{text}' is not an address, such as neo4j://db1:7687, 10.0.0.4:7687 or "
                 "[fd00::4]:7687"
             )
-        return cls(scheme, host, port)
+        return cls(scheme, host, port, parse_qs(parts.query).get("policy", [""])[0])
 
     @property
     def is_routed(self) -> bool:

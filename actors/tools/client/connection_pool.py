@@ -6,9 +6,11 @@ all known gateways in turn, until one answers or the timeout passes.
 
 from __future__ import annotations
 
+import random
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -53,9 +55,10 @@ class ConnectionPool:
         self._last: Endpoint | None = None
         # The cached result of ``portable_place``, and the gateway that supplied it.
         self._portable: tuple[Endpoint | None, Place] | None = None
+        self._wanted: tuple[Endpoint, ...] = ()  # the gateways in the zone of the address's policy
         if first is not None:
             self._met(first)
-            self._idle.append(first)
+            self._idle.append(self._in_wanted_zone(first))
 
     def take(self, seconds: float) -> BoltConnection:
         """Take an idle connection, or open a new one within ``seconds``.
@@ -158,6 +161,18 @@ class ConnectionPool:
             time.sleep(wait)
             wait = min(2 * wait, RETRY_SECONDS_MAX)
 
+    def _in_wanted_zone(self, first: BoltConnection) -> BoltConnection:
+        """Exchange the first connection for one in the zone of the policy, if that is possible."""
+        if first.endpoint in self._wanted:
+            return first
+        for endpoint in random.sample(self._wanted, len(self._wanted)):
+            with suppress(ConnectionLost, Refused):
+                connection = BoltConnection(endpoint, CONNECT_SECONDS_MAX)
+                first.close()
+                self._last = endpoint
+                return connection
+        return first
+
     def _endpoints(self, reasons: list[str]) -> list[Endpoint]:
         """Return all known endpoints, beginning with the one that answered most recently.
 
@@ -168,7 +183,7 @@ class ConnectionPool:
         except Exception as error:  # Ray raises nothing more specific
             reasons.append(str(error))
             found = []
-        found += [endpoint for endpoint in self._learnt if endpoint not in found]
+        found = list(dict.fromkeys((*self._wanted, *found, *self._learnt)))
         if self._last in found:
             found.remove(self._last)
             found.insert(0, self._last)
@@ -182,21 +197,23 @@ class ConnectionPool:
         endpoint = self._last = connection.endpoint
         if not (isinstance(self.place, Fixed) and self.place.routed):
             return
+        context = {"address": str(self.place.known[0])}
+        if self.place.policy:
+            context["policy"] = self.place.policy
         try:
-            table = connection.route()
+            table = connection.route(context)["rt"]
         except (Refused, ConnectionLost):
             return
-        addresses = _readers(table)
-        self._learnt = tuple(
-            Endpoint(*parse_address(address), endpoint.token, endpoint.encryption)
-            for address in addresses
-        )
+        # The readers come first, because they are the nearest.
+        self._learnt = _gateways(table, ("READ", "WRITE", "ROUTE"), endpoint)
+        self._wanted = _gateways(table, ("READ",), endpoint) if "policy" in table else ()
 
 
-def _readers(table: dict[str, Any]) -> list[str]:
-    """The addresses of all gateways in a routing table."""
-    servers = table["rt"]["servers"]
-    return sorted({address for one in servers for address in one["addresses"]})
+def _gateways(table: dict[str, Any], roles: Sequence[str], like: Endpoint) -> tuple[Endpoint, ...]:
+    """The gateways with these roles in a routing table, with the login of the endpoint ``like``."""
+    by_role = {entry["role"]: entry["addresses"] for entry in table["servers"]}
+    addresses = dict.fromkeys(address for role in roles for address in by_role.get(role, ()))
+    return tuple(Endpoint(*parse_address(one), like.token, like.encryption) for one in addresses)
 
 
 def _may_pass(error: Refused, endpoint: Endpoint) -> bool:

@@ -70,6 +70,7 @@ class Fixed:
 
     known: tuple[Endpoint, ...]
     routed: bool = False
+    policy: str = ""  # see ``ClusterAddress``
 
     def endpoints(self) -> Sequence[Endpoint]:
         return self.known
@@ -209,7 +210,7 @@ class _GatewaySearch:
         endpoint = Endpoint(address.host, address.port, self._token, address.encryption)
         connection = self._try(endpoint)
         if connection is not None:
-            return Fixed((endpoint,), address.is_routed), connection
+            return Fixed((endpoint,), address.is_routed, address.policy), connection
         if address.scheme:
             return None
         return self._first(RayPlace(str(address)), f"Ray's head at {address}")

@@ -9,6 +9,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, place_of
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.nearness import Whereabouts
 from rayft.actors.database.gateway.cluster.publishing import publish
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
@@ -158,10 +159,11 @@ class Caller:
 
         return await self._follow(self.database, request, send)
 
-    async def routing_table(self, database: str) -> dict[str, Any]:
-        """Build the routing table for ``database``, which drivers cache under that name."""
+    async def routing_table(self, database: str, context: object = None) -> dict[str, Any]:
+        """Build the routing table for ``database``, given the driver's routing ``context``."""
         delivery = await self.router.run(self.router.locator.locate(self.client, database))
-        return await self.router.run(delivery.routing_table(database))
+        client = Whereabouts.of(context, self.client.round_trip_ms)
+        return await self.router.run(delivery.routing_table(database, client))
 
     async def administer(self, request: Administer, *, changes: bool) -> Any:
         """Send a statement about servers to the leader, and return its columns and rows."""

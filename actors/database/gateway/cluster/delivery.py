@@ -28,8 +28,10 @@ from rayft.actors.base import limits
 from rayft.actors.base.errors import NoLeader, NotDone, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.cluster import error_texts
-from rayft.actors.database.gateway.cluster.client import Client
+from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
+from rayft.actors.database.gateway.cluster.distance_checks import check_distances
 from rayft.actors.database.gateway.cluster.locator import Locator
+from rayft.actors.database.gateway.cluster.nearness import NOWHERE, Whereabouts
 from rayft.actors.database.gateway.cluster.readers import ReaderPlace, Readers
 from rayft.actors.database.gateway.cluster.routing_table import routing_table
 from rayft.actors.database.gateway.cluster.steps import AnswerLost, Ask, ServerLost, Sleep, Steps
@@ -43,6 +45,7 @@ from rayft.actors.database.rpc.requests import (
     Begin,
     Commit,
     Outcome,
+    RaftInfo,
     ReadPart,
     Request,
     Settle,
@@ -198,7 +201,7 @@ class Delivery:
     ) -> Steps[ServerReply]:
         """Send a read request to one server after another, until one does not refuse it.
 
-        With ``away``, a follower is asked if there is one. Raises ``NotLeader`` if no server can
+        With ``away``, a follower is asked if one is near. Raises ``NotLeader`` if no server can
         answer, or ``GraphError`` if the request is not to be sent again.
         """
         began, deadline = self._clock(), self._admit(request)
@@ -479,14 +482,18 @@ class Delivery:
 
     # ----------------------------------------------------------------- leaders
 
-    def routing_table(self, database: str) -> Steps[dict[str, Any]]:
+    def routing_table(self, database: str, client: Whereabouts = NOWHERE) -> Steps[dict[str, Any]]:
         """Build a routing table. If the leader was lost a moment ago, wait for the next one."""
         view = self.view
         end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
         while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
             yield Sleep(min(left, POLL_SECONDS), for_leader=True, group=self.group)
+        yield from check_distances(view, self._ping)
         groups = [one.view for one in self.locator.deliveries.values() if one is not self]
-        return routing_table(view, database, groups)
+        return routing_table(view, database, groups, client)
+
+    def _ping(self, server: int, seconds: float) -> Steps[Reply]:
+        return self.ask(Client(login=CLUSTER), RaftInfo(), server, 0, seconds)
 
     def _leader(
         self, client: Client, deadline: float, after: int = 0, *, with_graph: bool = True
@@ -580,7 +587,7 @@ class Delivery:
         request.linearizable = False
         if isinstance(request, Begin):
             request.only_if_small = False
-        if away and (followers := [s for s in sorted(view.servers) if self._reads_parts(s)]):
+        if away and (followers := self._near_followers()):
             return followers[request.id % len(followers)]
         if request.staleness_ms_max != 0:
             return self._any_read_server(request)
@@ -610,7 +617,7 @@ class Delivery:
             return view.home
         # Fall back to servers that may lag or not be members only if no read server is left.
         servers = [server for server in view.responsive if not view.is_witness(server)]
-        chosen = list(filter(self._is_read_server, servers)) or servers
+        chosen = view.near(filter(self._is_read_server, servers)) or servers
         return chosen[request.id % len(chosen)] if chosen else 0
 
     def _is_read_server(self, server_id: int) -> bool:
@@ -619,8 +626,9 @@ class Delivery:
         usable = usable and not self.view.avoids(server_id)
         return usable and server_id not in self.view.unresponsive and self.view.may_read(server_id)
 
-    def _reads_parts(self, server_id: int) -> bool:
-        return server_id != self.view.leader and self._is_read_server(server_id)
+    def _near_followers(self) -> list[int]:
+        near = self.view.near(filter(self._is_read_server, sorted(self.view.servers)))
+        return [server for server in near if server != self.view.leader]
 
     def _await_read_server(
         self, client: Client, request: StateRequest, began: float, deadline: float

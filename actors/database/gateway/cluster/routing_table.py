@@ -19,21 +19,35 @@ With a database's name in the request, all four ask the routers that they know.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
+from rayft.actors.base import formats
+from rayft.actors.base.addresses import is_on_network
+from rayft.actors.database.gateway.cluster.nearness import (
+    NOWHERE,
+    Whereabouts,
+    distance_ms,
+    near,
+    origins,
+)
 from rayft.actors.database.gateway.cluster.view import ClusterView
 
-__all__ = ["home_routing_table", "routing_table"]
+__all__ = ["TTL_IN_DOUBT_SECONDS", "home_routing_table", "routing_table"]
 
 # The lifetime of a routing table while there is no leader, or the leader has no gateway. It is
 # short so that drivers ask again soon. At other times the operator's setting applies.
 TTL_AT_A_LOSS_SECONDS = 1
+# The lifetime of a table while it is in doubt whether a server is near.
+TTL_IN_DOUBT_SECONDS = 5
 # The lifetime of a table for a driver that can refresh it only from the server in its URL.
 TTL_LASTING_SECONDS = 7 * 24 * 3600
 
 
 def routing_table(
-    view: ClusterView, database: str, groups: Sequence[ClusterView] = ()
+    view: ClusterView,
+    database: str,
+    groups: Sequence[ClusterView] = (),
+    client: Whereabouts = NOWHERE,
 ) -> dict[str, Any]:
     """Build the routing table (Bolt's ``rt``) that drivers keep under the name ``database``.
 
@@ -43,6 +57,9 @@ def routing_table(
     READ role goes to the followers' gateways. If there are fewer than two, the leader's gateway has
     it too, so that one failure does not leave a driver without a read server. The gateway of
     an ailing server has the READ role only if no healthy one can, and is the last router.
+
+    Only the servers near the ``client`` count for the READ role, or those in the first zone of its
+    policy that has a healthy one. The table then names that zone under ``policy``.
 
     An isolated gateway lists the other gateways, because its client may still reach them.
 
@@ -65,14 +82,57 @@ def routing_table(
     routers = [gateways[server] for server in sorted(listed, key=view.is_shunned)]
     everybody = list(addresses.values()) or routers
     writers = [addresses[leader]] if leader in addresses else everybody if leader else []
-    healthy = {server: one for server, one in addresses.items() if not view.is_shunned(server)}
-    followers = [address for server, address in healthy.items() if server != leader]
-    read_servers = followers if len(followers) > 1 else list(healthy.values()) or everybody
-    return {
-        "ttl": view.table_seconds if leader in addresses else TTL_AT_A_LOSS_SECONDS,
+    healthy = [server for server in addresses if not view.is_shunned(server)]
+    offer = _offer(view, groups, client, healthy)
+    followers = [server for server in offer.servers if server != leader]
+    readers = [addresses[server] for server in (followers if len(followers) > 1 else offer.servers)]
+    seconds = view.table_seconds
+    if offer.is_in_doubt:
+        seconds = min(seconds, TTL_IN_DOUBT_SECONDS)
+    table = {
+        "ttl": seconds if leader in addresses else TTL_AT_A_LOSS_SECONDS,
         "db": database,
-        "servers": _servers(writers, read_servers, routers),
+        "servers": _servers(writers, readers or everybody, routers),
     }
+    return table | {"policy": offer.zone} if offer.zone else table
+
+
+class _Offer(NamedTuple):
+    """The servers at which a client should read."""
+
+    servers: list[int]
+    zone: str = ""  # the zone of the client's policy that they are in
+    is_in_doubt: bool = False
+
+
+def _offer(
+    view: ClusterView, groups: Sequence[ClusterView], client: Whereabouts, healthy: list[int]
+) -> _Offer:
+    zones = {one.server_id: one.zone for group in (*groups, view) for one in group.introductions()}
+    for zone in client.zones:
+        if in_zone := [server for server in healthy if zones.get(server) == zone]:
+            return _Offer(in_zone, zone)
+    trips = view.health.round_trips_ms
+    places = origins(client, view.home, trips, view.addresses, zones)
+    found = {server for place in places for server in near(trips, place, healthy)}
+    offered = [server for server in healthy if server in found] or healthy
+    is_unmeasured = any(
+        distance_ms(trips, place, server) is None and _will_be_measured(view, server)
+        for place in places
+        if _will_be_measured(view, place)
+        for server in offered
+    )
+    # This gateway's own checks say nothing about the distances from other places.
+    late = {s for s, server in view.servers.items() if server.is_late and places == [view.home]}
+    timely = [server for server in offered if server not in late]
+    return _Offer(timely or offered, is_in_doubt=is_unmeasured or timely != offered)
+
+
+def _will_be_measured(view: ClusterView, server: int) -> bool:
+    """Whether round trips to a server are announced, from a second or so after its start."""
+    if not view.has_format(server, formats.HEALTH_FIGURES):
+        return False
+    return is_on_network(view.servers[server].introduction.address)
 
 
 def _serves(view: ClusterView, server: int) -> bool:

@@ -7,10 +7,11 @@ path of a query.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from rayft.actors.base import limits
+from rayft.actors.database.gateway.cluster import nearness
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.raft.ready import Role
@@ -32,6 +33,9 @@ class Server:
     # Whether the server runs on the gateway's machine, and that machine has no spare processor for
     # a second busy server.
     shares_processors: bool = False
+    # The last result of ``distance_checks.py``, and until when it counts.
+    is_late: bool = False
+    checked_until: float = 0.0
 
 
 class ClusterView:
@@ -219,6 +223,10 @@ class ClusterView:
             server_id != self.home or self.health.ailments[server_id].is_of_storage
         )
 
+    def near(self, server_ids: Iterable[int]) -> list[int]:
+        """Those of these servers that are about the nearest to this gateway."""
+        return nearness.near(self.health.round_trips_ms, self.home, server_ids)
+
     @property
     def serving_leader(self) -> int:
         """The id of the leader if it is alive, responds and has a graph, otherwise 0."""
@@ -248,15 +256,17 @@ class ClusterView:
     def nearest(self) -> int:
         """The id of a responsive server that has a graph, or 0 if there is none.
 
-        Members that may answer reads are preferred, then healthy ones, then the gateway's own.
+        Members that may answer reads are preferred, then healthy ones, then the nearest.
         """
         servers = (server for server in self.responsive if not self.is_witness(server))
+        trips = self.health.round_trips_ms
         return min(
             servers,
             key=lambda server: (
                 not self.may_read(server),
                 self.avoids(server),
                 server != self.home,
+                nearness.distance_ms(trips, self.home, server) or 0.0,
             ),
             default=0,
         )

@@ -58,7 +58,8 @@ async def _create(context: CommandContext, action: c.CreateGroup) -> Table:
         one for one in running if not one.witness and one.server_id not in caller.view.unheard
     )
     hosts = {one.server_id: one.address for one in usable}
-    change = CreateGroup(secrets.token_hex(16), hosts, action.servers)
+    zones = {one.server_id: one.zone for one in running}
+    change = CreateGroup(secrets.token_hex(16), hosts, action.servers, zones)
     await change_groups(caller, change)
     try:
         catalog = await read_catalog(caller)

@@ -125,7 +125,7 @@ async def _routing_table(
 ) -> Rows:
     """Return the routing table as a row, for drivers before Bolt 4.3, which lack ROUTE."""
     name = await resolved(context, requested_name(database))
-    table = await context.caller.routing_table(name)
+    table = await context.caller.routing_table(name, routing)
     return [[table["ttl"], table["servers"]]]
 
 

@@ -36,6 +36,7 @@ from rayft.actors.database.gateway.session.events import (
     SessionEffects,
 )
 from rayft.actors.database.gateway.session.session import Session
+from rayft.actors.platform import tcp_info
 
 __all__ = ["BoltProtocol", "Services"]
 
@@ -97,6 +98,7 @@ class BoltProtocol(asyncio.Protocol):
         client.address = _address(transport.get_extra_info("peername"))
         client.gateway_address = _address(transport.get_extra_info("sockname"))
         client.connector = transport.get_extra_info("connector", client.connector)
+        client.round_trip_ms = tcp_info.round_trip_ms(transport.get_extra_info("socket"))
         client.connected, client.transport = time.time(), transport
         self._router.clients[client.number] = client
         if self._services.audit is not None:

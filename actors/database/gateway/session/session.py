@@ -27,6 +27,7 @@ from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import NOBODY, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.nearness import Whereabouts
 from rayft.actors.database.gateway.cluster.routing_table import home_routing_table
 from rayft.actors.database.gateway.cluster.steps import GatewayStep, Steps
 from rayft.actors.database.gateway.session import options
@@ -314,7 +315,8 @@ class Session:
             ) from None
         # Drivers look the table up under the name that they have asked for.
         delivery = yield from self._delivery.locator.locate(self.client, database)
-        table = yield from delivery.routing_table(request.db or database)
+        whereabouts = Whereabouts.of(request.routing, self.client.round_trip_ms)
+        table = yield from delivery.routing_table(request.db or database, whereabouts)
         self._succeed({"rt": table if request.db else home_routing_table(table, self._greeting)})
 
     # ----------------------------------------------------------------- transactions

@@ -12,7 +12,7 @@ import pytest
 from bolt_cluster import BoltCluster
 
 from rayft.actors.cli import administration_commands
-from rayft.actors.cli.cluster_status import status_of
+from rayft.actors.cli.cluster_status import json_of_groups, status_of
 
 MEMORY = [[1, "memory_usage", 300 * 2**20], [1, "disk_usage", 2**20], [2, "vertex_count", 5]]
 
@@ -158,3 +158,42 @@ def test_the_command_reports_until_it_is_stopped(
     assert (first, once["well"]) == (0, True)
     assert [(one["leader"], one["term"]) for one in (once, *twice)] == 3 * [(1, 1)]
     assert once["servers"][0]["clients"] == 1  # the command itself
+
+
+def in_zones(zones: str, **third: Any) -> Any:
+    """The status of servers with one letter of ``zones`` each; a space is no zone."""
+    rows = [row(server, zone=zone.strip()) for server, zone in enumerate(zones, 1)]
+    rows[0]["role"], rows[2] = "leader", rows[2] | third
+    return status_of(rows, [])
+
+
+@pytest.mark.parametrize(
+    ("zones", "third", "survives", "text"),
+    [
+        ("abc", {}, True, "The cluster survives the loss of any one zone."),
+        ("abc", {"role": "witness"}, True, "The cluster survives the loss of any one zone."),
+        ("aabbc", {}, True, "survives the loss of any one zone."),
+        ("abcd ", {}, True, "survives the loss of any one zone."),
+        ("aab", {}, False, "does not survive the loss of zone a."),
+        ("aabb", {}, False, "does not survive the loss of zone a or b."),
+        ("abc", {"role": "learner"}, False, "does not survive the loss of zone a or b."),
+        ("abc", {"health": "hung"}, False, "does not survive the loss of zone a or b."),
+        ("ab ", DOWN, False, "does not survive the loss of zone a or b."),
+        ("ab ", {}, None, "Server 3 is without --zone, so it is unknown whether the cluster"),
+    ],
+)
+def test_the_loss_of_a_zone(zones, third, survives, text) -> None:
+    found = in_zones(zones, **third).as_json()
+    assert found["zone_tolerance"]["survives"] is survives
+    assert text in found["summary"]
+
+
+def test_each_group_is_judged_by_its_own_zones() -> None:
+    whole = json_of_groups({0: in_zones("abc"), 1: in_zones("abb")})
+    assert whole["zone_tolerance"] == {"survives": False, "needed": ("b",), "unplaced": ()}
+    assert whole["well"], "two zones may be all that there is"
+    assert [group["summary"].rpartition(". ")[2] for group in whole["groups"]] == [
+        "Group 0 survives the loss of any one zone.",
+        "Group 1 does not survive the loss of zone b.",
+    ]
+    assert "zone" not in in_zones("   ").summary

@@ -496,6 +496,23 @@ class TestMembersOfARunningCluster:
         assert "thesis.tex" in refusal(capsys, here)
 
 
+def test_zones() -> None:
+    assert parse(["--zone=eu-1a"]).zones.of(7) == "eu-1a"
+    plan = plan_launch(parse(["--zone=1=a, 2=b", "--preferred_leader=b,1"]))
+    assert [plan.zones.of(server) for server in (1, 2, 3)] == ["a", "b", ""]
+    assert plan.preferred_leaders == ("b", 1)
+    assert "--zone does not list server 3" in plan.warnings
+
+
+@pytest.mark.parametrize(
+    "wrong", ["a,b", "a b", "1=a,1=b", "0=a", "x=a", "1=", "$(ZONE)", "z" * 64]
+)
+def test_wrong_zones(wrong: str, capsys: pytest.CaptureFixture[str]) -> None:
+    with pytest.raises(SystemExit):
+        parse([f"--zone={wrong}"])
+    assert "--zone" in capsys.readouterr().err
+
+
 def test_preferred_leaders(capsys: pytest.CaptureFixture[str]) -> None:
     assert parse(["--preferred_leader=2, 1"]).preferred_leaders == (2, 1)
     assert plan_launch(parse(["--preferred-leader", "3"])).preferred_leaders == (3,)

@@ -103,7 +103,7 @@ def test_what_tools_ask(driver: neo4j.Driver, query: str, columns: str) -> None:
 def test_only_yield_shows_the_kinds_of_notes(driver: neo4j.Driver) -> None:
     usual = driver.execute_query("SHOW SERVERS WHERE id > 0").keys
     rows, _, keys = driver.execute_query("SHOW SERVERS YIELD *")
-    assert (usual[-1], keys, rows[0]["notes"]) == ("version", [*usual, "notes"], [])
+    assert (usual[-1], keys, rows[0]["notes"]) == ("version", [*usual, "notes", "zone"], [])
 
 
 @pytest.mark.parametrize(

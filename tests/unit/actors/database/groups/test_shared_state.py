@@ -280,3 +280,18 @@ def test_a_cluster_with_one_group_stores_nothing_of_groups():
 def test_refusals(change, told):
     with pytest.raises(GraphError, match=told):
         Group(CREATE, d.CreateDatabase("sales", group=1), change)
+
+
+@pytest.mark.parametrize(
+    ("zones", "founders"),
+    [
+        ("      ", [(4, 5, 6), (1, 2, 3)]),
+        ("abcabc", [(4, 5, 6), (1, 2, 3)]),
+        ("aabbcc", [(1, 4, 5), (2, 3, 6)]),
+        ("aaabbb", [(1, 4, 5), (2, 3, 6)]),
+    ],
+)
+def test_new_groups_take_the_least_loaded_hosts_of_different_zones(zones, founders):
+    by_host = {host: zone.strip() for host, zone in zip(HOSTS, zones, strict=True)}
+    first = Group(*(g.CreateGroup(uuid, HOSTS, zones=by_host) for uuid in "ab"))
+    assert [group.founders for group in first.directory.catalog.further] == founders

@@ -49,6 +49,18 @@ def test_it_goes_back_each_time_and_down_the_list() -> None:
     assert not cluster.pass_time(10, lambda: leader(cluster) != 2)
 
 
+def test_any_server_of_a_preferred_zone_leads() -> None:
+    cluster = LittleCluster(preferred_leaders=("west",))
+    assert cluster.pass_time(10, lambda: leader(cluster) != 0)
+    west = set(cluster.servers) - {leader(cluster)}
+    for server in cluster.servers.values():
+        for peer, record in server.assembly.administrator.met.items():
+            record.zone = "west" if peer in west else "east"
+    assert cluster.pass_time(60, lambda: leader(cluster) in west)
+    chosen = leader(cluster)
+    assert not cluster.pass_time(10, lambda: leader(cluster) != chosen)
+
+
 def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = LittleCluster(preferred_leaders=(2,))
     assert waits_for(cluster, 2)

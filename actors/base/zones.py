@@ -1,0 +1,85 @@
+"""Zones: the operator's names for places that fail as a whole, such as data centres or regions.
+
+A server gets its zone from ``--zone`` and tells it to the others when it introduces itself. Nothing
+is stored. The empty name means that a server has no zone.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+__all__ = [
+    "NAME_RULE",
+    "ZoneTolerance",
+    "is_zone_name",
+    "preference",
+    "spread",
+    "worst_of",
+    "zone_tolerance",
+]
+
+# The rule for the values of Kubernetes' labels. Such a name needs no quoting in a URL or a list.
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]{0,62}")
+NAME_RULE = "up to 63 letters, digits, dots, dashes and underscores, such as eu-central-1a"
+
+
+def is_zone_name(text: str) -> bool:
+    return _NAME.fullmatch(text) is not None
+
+
+def preference(preferred: Sequence[int | str], server: int, zone: str) -> int:
+    """A server's rank in an operator's list of ids and zones; the lower, the better."""
+    ranks = (rank for rank, entry in enumerate(preferred) if entry in (server, zone))
+    return next(ranks, len(preferred))
+
+
+def spread(hosts: Iterable[int], zones: Mapping[int, str], count: int) -> list[int]:
+    """Choose ``count`` hosts from as many zones as possible, and otherwise the first ones.
+
+    A host without a zone counts as a zone of its own.
+    """
+    earlier: Counter[int | str] = Counter()
+    rounds = {}
+    for host in hosts:
+        zone = zones.get(host) or host
+        rounds[host] = earlier[zone]
+        earlier[zone] += 1
+    return sorted(rounds, key=rounds.__getitem__)[:count]
+
+
+@dataclass(frozen=True, slots=True)
+class ZoneTolerance:
+    """Whether a group would go on committing if any one zone were lost now."""
+
+    survives: bool | None  # None if that depends on where the ``unplaced`` voters are
+    needed: tuple[str, ...] = ()  # the zones whose loss would certainly stop the group
+    unplaced: tuple[int, ...] = ()  # the working voters that have no zone
+
+
+def zone_tolerance(
+    working: Mapping[int, str], voter_count: int, witnesses: Collection[int] = ()
+) -> ZoneTolerance:
+    """Judge a group by the zones of its ``working`` voters. ``voter_count`` includes all others."""
+
+    def goes_on_without(*zones: str) -> bool:
+        left = {server for server, zone in working.items() if zone not in zones}
+        return len(left) > voter_count // 2 and not left.issubset(witnesses)
+
+    zones = sorted(set(working.values()) - {""})
+    needed = tuple(zone for zone in zones if not goes_on_without(zone))
+    unplaced = tuple(sorted(server for server, zone in working.items() if not zone))
+    # At worst, all voters without a zone are in the one that is lost.
+    is_certain = bool(zones) and all(goes_on_without(zone, "") for zone in zones)
+    return ZoneTolerance(False if needed else is_certain or None, needed, unplaced)
+
+
+def worst_of(groups: Sequence[ZoneTolerance | None]) -> ZoneTolerance:
+    """The tolerance of a cluster, which needs all its groups. None is a group without a verdict."""
+    judged = [group or ZoneTolerance(None) for group in groups]
+    needed = tuple(sorted({zone for group in judged for zone in group.needed}))
+    unplaced = tuple(sorted({server for group in judged for server in group.unplaced}))
+    is_certain = all(group.survives for group in judged)
+    return ZoneTolerance(False if needed else is_certain or None, needed, unplaced)

@@ -1,0 +1,49 @@
+"""Checks that the servers which are announced as near still are, before a driver is told so.
+
+Announced round trips are some seconds old, and a driver keeps its routing table for minutes. So
+the gateway asks each such server for a sign of life. A busy server may answer late, too, and a
+table that leaves out a late one therefore has a short lifetime.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from rayft.actors.base.errors import Overloaded
+from rayft.actors.database.gateway.cluster.nearness import distance_ms
+from rayft.actors.database.gateway.cluster.routing_table import TTL_IN_DOUBT_SECONDS
+from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
+from rayft.actors.database.gateway.cluster.view import ClusterView
+
+__all__ = ["check_distances"]
+
+# A server is late if it misses this timeout, beyond its announced round trip, in each attempt.
+LATE_SECONDS, ATTEMPTS = 0.03, 2
+# How long a timely answer counts. Some drivers ask for a table in each session.
+TIMELY_SECONDS = 1.0
+
+
+def check_distances(view: ClusterView, ask: Callable[[int, float], Steps[object]]) -> Steps[None]:
+    """Update ``Server.is_late``. ``ask`` sends a small request to a server, with a timeout."""
+    for server_id in view.near(filter(view.may_read, view.responsive)):
+        server = view.servers.get(server_id)
+        trip_ms = distance_ms(view.health.round_trips_ms, view.home, server_id)
+        if server is None or trip_ms is None or server_id == view.home:
+            continue
+        if view.clock() < server.checked_until:
+            continue
+        with suppress(ServerLost, Overloaded):
+            server.is_late = yield from _is_late(ask, server_id, trip_ms / 1000 + LATE_SECONDS)
+            seconds = TTL_IN_DOUBT_SECONDS if server.is_late else TIMELY_SECONDS
+            server.checked_until = view.clock() + seconds
+
+
+def _is_late(
+    ask: Callable[[int, float], Steps[object]], server: int, seconds: float
+) -> Steps[bool]:
+    for _ in range(ATTEMPTS):
+        with suppress(TimeoutError):
+            yield from ask(server, seconds)
+            return False
+    return True

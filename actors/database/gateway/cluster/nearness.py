@@ -1,0 +1,105 @@
+"""Decides which servers are near a host, and near which hosts a client is.
+
+The distances are the round trips between a group's members that its leader announces
+(``GroupHealth.round_trips_ms``). There are none on one machine, or under a leader of format 8. A
+server whose distance is unknown counts as near.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from math import isclose
+from typing import TypeAlias
+
+from rayft.actors.base.addresses import join_host_port, parse_address
+
+__all__ = ["NOWHERE", "RoundTrips", "Whereabouts", "distance_ms", "near", "origins"]
+
+RoundTrips: TypeAlias = Mapping[int, Mapping[int, float]]
+
+# Servers are equally near if their round trips differ by less. The zones of a region are a few
+# milliseconds apart, and regions at least this far.
+NEAR_MS = 10.0
+# Two long round trips may be the same way if they differ by less than this fraction.
+SAME_WAY_PART = 0.25
+# The number of zones of a policy that are looked at.
+POLICY_ZONES_MAX = 16
+
+
+@dataclass(frozen=True, slots=True)
+class Whereabouts:
+    """What is known about the place of a client that asks for a routing table."""
+
+    address: str = ""  # the host:port in its URL
+    zones: tuple[str, ...] = ()  # the zones that it wants to read in, the most wanted first
+    round_trip_ms: float = 0.0  # between the client and this gateway; 0 if unknown
+
+    @classmethod
+    def of(cls, context: object, round_trip_ms: float = 0.0) -> Whereabouts:
+        """Read a routing context. Whatever is not understood in it is ignored."""
+        entries = context if isinstance(context, dict) else {}
+        address, policy = entries.get("address"), entries.get("policy")
+        names = policy.split(",", POLICY_ZONES_MAX) if isinstance(policy, str) else []
+        zones = tuple(filter(None, map(str.strip, names)))
+        return cls(address if isinstance(address, str) else "", zones, round_trip_ms)
+
+
+NOWHERE = Whereabouts()
+
+
+def distance_ms(trips: RoundTrips, one: int, other: int) -> float | None:
+    """The round trip between two hosts, if either has measured it."""
+    if one == other:
+        return 0.0
+    measured = trips.get(one, {}).get(other), trips.get(other, {}).get(one)
+    return min((trip_ms for trip_ms in measured if trip_ms is not None), default=None)
+
+
+def near(trips: RoundTrips, origin: int, servers: Iterable[int]) -> list[int]:
+    """Those of ``servers`` that are hardly farther from ``origin`` than the nearest of them."""
+    distances_ms = {server: distance_ms(trips, origin, server) for server in servers}
+    known_ms = (one_ms for one_ms in distances_ms.values() if one_ms is not None)
+    limit_ms = min(known_ms, default=0.0) + NEAR_MS
+    return [server for server, one_ms in distances_ms.items() if (one_ms or 0.0) < limit_ms]
+
+
+def origins(
+    client: Whereabouts,
+    home: int,
+    trips: RoundTrips,
+    addresses: Mapping[int, str],
+    zones: Mapping[int, str],
+) -> list[int]:
+    """The members that stand for a client's place, when it asks the gateway of host ``home``.
+
+    A driver renews its table at any gateway, so the one that it asks may be far from it. The client
+    is therefore taken to be beside the gateway in its URL. If the URL has another name, such as a
+    load balancer's, the client is beside the members that are as far from ``home`` as it is itself.
+    """
+
+    def member_at(host: int) -> list[int]:
+        zone = zones.get(host)
+        neighbours = [member for member in sorted(trips) if zone and zones.get(member) == zone]
+        return [host] if host in trips else neighbours[:1]
+
+    wanted = _canonical(client.address)
+    named = (host for host, address in addresses.items() if _canonical(address) == wanted)
+    if members := [member for host in named for member in member_at(host)]:
+        return members
+    here = member_at(home)
+    if not here or client.round_trip_ms < NEAR_MS:
+        return here
+    distances_ms = {member: distance_ms(trips, here[0], member) for member in sorted(trips)}
+    return [
+        member
+        for member, one_ms in distances_ms.items()
+        if one_ms and isclose(one_ms, client.round_trip_ms, rel_tol=SAME_WAY_PART)
+    ] or here
+
+
+def _canonical(address: str) -> str:
+    with suppress(ValueError):
+        return join_host_port(*parse_address(address))
+    return address
