@@ -1,11 +1,11 @@
-# Three machines at Amazon, one server of the database on each:
+# Three machines in three availability zones at Amazon, one server of the database on each:
 #
 #     python3 -m pip install boto3 && ray up examples/aws.yaml      in the repository's top directory
 #
-# Needs credentials that boto3 finds (~/.aws), one subnet of yours, and a coordination.json with the three
-# addresses below, which must be free in that subnet:
+# Needs credentials that boto3 finds (~/.aws), a subnet in each of three zones of one VPC, and a
+# coordination.json with the three addresses below, which must be free in those subnets:
 #
-#     [[1, "10.0.0.11", 7001], [2, "10.0.0.12", 7001], [3, "10.0.0.13", 7001]]
+#     [[1, "10.0.1.11", 7001], [2, "10.0.2.11", 7001], [3, "10.0.3.11", 7001]]
 #
 # The first machine starts the other two. Give it a role that can do only that, once; without one, Ray would give it
 # full rights over EC2 and S3:
@@ -35,8 +35,8 @@ provider:
 auth:
   ssh_user: ubuntu
 
-# A type for each server, since each has an address of its own. A server that is to survive the loss of
-# a data centre gets SubnetIds in another zone, and an address of that subnet.
+# A type for each server, since each has a subnet and an address of its own. The flag --zone below
+# names the zones of these subnets.
 head_node_type: server_1
 available_node_types:
   server_1:
@@ -47,23 +47,29 @@ available_node_types:
       <<: &machine
         InstanceType: m7i.large
         ImageId: ami-0000000000000000  # Ubuntu 24.04 in your region
-        SubnetIds: [subnet-00000000000000000]
         BlockDeviceMappings:
           - {DeviceName: /dev/sda1, Ebs: {VolumeSize: 100, VolumeType: gp3}}
-      PrivateIpAddress: 10.0.0.11
+      SubnetIds: [subnet-0000000000000000a]  # in eu-central-1a
+      PrivateIpAddress: 10.0.1.11
       IamInstanceProfile: {Name: rayft-head}
   server_2:
     min_workers: 1
     max_workers: 1
     resources: {}
-    node_config: {<<: *machine, PrivateIpAddress: 10.0.0.12}
+    node_config:
+      <<: *machine
+      SubnetIds: [subnet-0000000000000000b]  # in eu-central-1b
+      PrivateIpAddress: 10.0.2.11
   server_3:
     min_workers: 1
     max_workers: 1
     resources: {}
-    node_config: {<<: *machine, PrivateIpAddress: 10.0.0.13}
+    node_config:
+      <<: *machine
+      SubnetIds: [subnet-0000000000000000c]  # in eu-central-1c
+      PrivateIpAddress: 10.0.3.11
 
-# From here on as in cluster.yaml.
+# From here on as in cluster.yaml, except for --zone.
 # This directory, on every host.
 file_mounts:
   ~/rayft/files: .
@@ -90,6 +96,7 @@ worker_start_ray_commands:
     --durability_directory=~/rayft/data
     --bolt_address=0.0.0.0
     --auth_enabled --auth_administrator_file=~/rayft/files/administrator
+    --zone=1=eu-central-1a,2=eu-central-1b,3=eu-central-1c
 
 head_start_ray_commands:
   - echo 'rayft starts Ray by itself; no "ray start --autoscaling-config" is needed'
@@ -105,5 +112,6 @@ head_start_ray_commands:
     --durability_directory=~/rayft/data
     --bolt_address=0.0.0.0
     --auth_enabled --auth_administrator_file=~/rayft/files/administrator
+    --zone=1=eu-central-1a,2=eu-central-1b,3=eu-central-1c
   - rayft start-workers
   - echo 'log on as the file ~/rayft/files/administrator on this host says'

@@ -91,6 +91,14 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {app: rayft}
+      # One pod in each zone, if there are three zones with room. A pod stays in the zone of its volume, so check
+      # "rayft status" after the first start. DoNotSchedule would insist, but needs a zone label on the nodes.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: rayft}
       containers:
         - name: rayft
           # The image that you built and loaded into the nodes. If you pushed it to a registry instead, write its
@@ -101,6 +109,7 @@ spec:
             - --server_id=$(SERVER_ID)
             - --coordination_config_file=/config/coordination.json
             - --raft_config_file=/config/raft.json
+            - --zone=$(ZONE)
             - --bolt_address=0.0.0.0
             - --bolt_advertised_address=$(POD).rayft.$(NAMESPACE).svc.cluster.local
             - --auth_enabled
@@ -108,6 +117,10 @@ spec:
           env:
             - name: SERVER_ID
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            # Pods get their node's zone from Kubernetes 1.35 on. Before that the variable is empty, and you can
+            # list the zones in the flag instead: --zone=1=eu-central-1a,2=eu-central-1b,3=eu-central-1c
+            - name: ZONE
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NAMESPACE

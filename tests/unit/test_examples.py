@@ -32,8 +32,12 @@ def test_a_cloud_starts_servers_as_own_hosts_do() -> None:
     ours, cloud = (
         yaml.safe_load((ROOT / p).read_text("utf-8")) for p in ("cluster.yaml", "examples/aws.yaml")
     )
-    for part in ("head_start_ray_commands", "worker_start_ray_commands", "file_mounts"):
-        assert cloud[part] == ours[part]
+    assert cloud["file_mounts"] == ours["file_mounts"]
+    zones = " --zone=1=eu-central-1a,2=eu-central-1b,3=eu-central-1c"
+    for part in ("head_start_ray_commands", "worker_start_ray_commands"):
+        assert cloud[part] == [line + zones * ("--at-boot" in line) for line in ours[part]]
+    machines = [kind["node_config"] for kind in cloud["available_node_types"].values()]
+    assert len({subnet for machine in machines for subnet in machine["SubnetIds"]}) == 3
 
 
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd-analyze")
@@ -113,7 +117,8 @@ def test_each_pod_starts_its_server(tmp_path: Path, server_id: int) -> None:
         (tmp_path / name).write_text(text)
     (tmp_path / "administrator").write_text("ada:a password")
     name = f"{stateful['metadata']['name']}-{server_id}"
-    values = {"SERVER_ID": str(server_id), "POD": name, "NAMESPACE": "default"}
+    zone = ["", "eu-central-1b", "0"][server_id - 1]  # older clusters give none
+    values = {"SERVER_ID": str(server_id), "POD": name, "NAMESPACE": "default", "ZONE": zone}
     assert {*values, "RAY_AUTH_TOKEN"} == {variable["name"] for variable in container["env"]}
     arguments = []
     for argument in _through_the_entrypoint(tmp_path, container["args"]):
@@ -123,6 +128,7 @@ def test_each_pod_starts_its_server(tmp_path: Path, server_id: int) -> None:
         arguments.append(argument)
     plan = plan_launch(parse([*arguments, f"--durability_directory={tmp_path}/data"]))
     (server,) = plan.servers
+    assert plan.zones.of(server_id) == zone
     # The headless service gives the pod the name that the coordination file has.
     assert server.member.host == f"{name}.{stateful['spec']['serviceName']}"
     assert plan.bolt.advertised_host.startswith(server.member.host)
