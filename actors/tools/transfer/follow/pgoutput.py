@@ -48,7 +48,7 @@ class Keepalive(NamedTuple):
 
 
 class Begin(NamedTuple):
-    age_seconds: float  # from the commit until this message was sent, by the server's clock
+    committed_at: float  # in Unix time, by the server's clock
 
 
 class Commit(NamedTuple):
@@ -97,8 +97,7 @@ class PgoutputDecoder:
         if kind in (b"I", b"U", b"D"):
             return self._row_change(kind, data, start)
         if kind == b"B":
-            sent_at = _DATA_HEADER.unpack_from(data)[2]
-            return Begin(max(0, sent_at - _BEGIN.unpack_from(data, start)[1]) / 1e6)
+            return Begin(_POSTGRESQL_EPOCH + _BEGIN.unpack_from(data, start)[1] / 1e6)
         if kind == b"C":
             return Commit(_COMMIT.unpack_from(data, start)[1])
         if kind == b"R":

@@ -8,6 +8,7 @@ refresh.
 from __future__ import annotations
 
 import hashlib
+import math
 import selectors
 import threading
 import time
@@ -25,6 +26,7 @@ __all__ = ["Replication", "connected", "source_errors"]
 
 _SILENCE_SECONDS_MAX: Final = 60.0
 _STATUS_SECONDS: Final = 5.0  # the longest pause between two status updates
+_CLOCK_SECONDS: Final = 60.0  # how long a comparison of the two hosts' clocks is used
 _SETTINGS: Final = SESSION_SETTINGS | {
     # Creating a slot waits for the open transactions, and its snapshot is idle while it is copied.
     "statement_timeout": "0",
@@ -90,6 +92,7 @@ class Replication:
         self.sql = connected(address)
         self._sender: Any = None
         self._closing = threading.Lock()
+        self._clock_offset, self._clocks_compared_at = 0.0, -math.inf
         self._confirmed = 0
         self._heard_at = self._reported_at = 0.0
 
@@ -107,6 +110,14 @@ class Replication:
     def connect_sender(self) -> None:
         """Open the connection that creates and streams the slot. Raises ``FileProblem``."""
         self._sender = connected(self.address, replication="database")
+
+    def local_time(self, unix_time: float) -> float:
+        """Convert a time of the source's clock to that of ``time.monotonic``."""
+        if time.monotonic() > self._clocks_compared_at + _CLOCK_SECONDS:
+            self._clocks_compared_at = time.monotonic()
+            query = "SELECT extract(epoch FROM clock_timestamp())::float8"
+            self._clock_offset = self._clocks_compared_at - self.sql.execute(query).fetchone()[0]
+        return unix_time + self._clock_offset
 
     def lock(self) -> bool:
         """Reserve the slot until ``close``. Returns False if another follower has it."""

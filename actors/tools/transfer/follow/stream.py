@@ -25,6 +25,7 @@ __all__ = ["ChangeStream", "FollowedPlan"]
 # The pause after a write, in which further transactions gather. If only the position has advanced,
 # the pause is longer.
 _GATHER_SECONDS: Final = 0.1
+_GATHER_SECONDS_MAX: Final = 2.0
 _IDLE_SECONDS: Final = 0.5
 _POLL_SECONDS: Final = 0.05
 _CATALOG_SECONDS: Final = 5.0  # the longest time between two looks at the catalog
@@ -61,11 +62,15 @@ class ChangeStream:
 
     def step(self) -> None:
         """Wait briefly for a message, and write if that is due. Raises what ends a session."""
-        if data := self._source.receive(_POLL_SECONDS):
-            self._gather(data)
         batch, now = self._gatherer.batch, time.monotonic()
+        waited = now - self._written_at
         pause = _GATHER_SECONDS if batch.transactions else _IDLE_SECONDS
-        if batch.is_full or (batch.position > self._position and now - self._written_at >= pause):
+        is_due = batch.position > self._position and waited >= pause
+        # A batch takes all that has arrived. So a follower that is behind makes larger batches,
+        # and catches up.
+        if data := self._source.receive(0 if is_due else _POLL_SECONDS):
+            self._gather(data)
+        if batch.is_full or (is_due and (not data or waited > _GATHER_SECONDS_MAX)):
             self._write(self._gatherer.take())
         elif now - self._checked_at > _CATALOG_SECONDS and not batch.transactions:
             self._check_catalog()
@@ -76,14 +81,14 @@ class ChangeStream:
         if isinstance(message, Keepalive) and message.wants_reply:
             self._source.report()
         try:
-            self._gatherer.add(message, len(data), time.monotonic())
+            self._gatherer.add(message, len(data))
             if isinstance(message, TableLayout) and message.table not in self._plan.applier.members:
                 self._check_catalog()  # it may be a new partition
         except RefreshNeeded:
             self._write(batch)  # a refresh would replace the nodes whose keys have changed
             raise
-        if batch.transactions:
-            self._progress.behind_since = batch.first_commit_at
+        if batch.transactions and self._progress.behind_since is None:
+            self._progress.behind_since = self._source.local_time(batch.first_commit_at)
 
     def _has_changed(self) -> bool:
         self._checked_at = time.monotonic()

@@ -35,7 +35,7 @@ class TransactionBatch:
     transactions: int = 0  # those with changes of followed tables
     rows: int = 0
     size_bytes: int = 0
-    first_commit_at: float = 0.0  # by this process's clock
+    first_commit_at: float = 0.0  # in Unix time, by the source's clock
 
     @property
     def is_full(self) -> bool:
@@ -57,7 +57,7 @@ class TransactionGatherer:
         self.batch = TransactionBatch(self._applier.new_changes(), batch.position)
         return batch
 
-    def add(self, message: Message | None, size_bytes: int, now: float) -> None:
+    def add(self, message: Message | None, size_bytes: int) -> None:
         """Raises ``RefreshNeeded`` for the open transaction. ``batch`` stays valid."""
         members = self._applier.members
         if isinstance(message, RowChange):
@@ -65,7 +65,7 @@ class TransactionGatherer:
                 self._add_change(message, size_bytes)
         elif isinstance(message, Begin):
             self._open, self._open_bytes = [], 0
-            self._committed_at = now - message.age_seconds
+            self._committed_at = message.committed_at
         elif isinstance(message, Commit):
             self._commit(message.position)
         elif isinstance(message, Keepalive) and self._open is None:

@@ -53,7 +53,7 @@ def test_a_batch_has_neither_the_rows_nor_the_position_of_an_open_transaction():
 
     def batch_after(*messages):
         for message in messages:
-            gatherer.add(message, 1, now=100.0)
+            gatherer.add(message, 1)
         batch = gatherer.take()
         return batch.position, [one.new["id"] for one in batch.changes.of(TABLE)]
 
