@@ -17,7 +17,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from itertools import chain, count, repeat
+from itertools import chain, count, product, repeat
 from typing import Any, Final
 
 import numpy as np
@@ -177,20 +177,13 @@ class Existing:
     def _by_key(self, identity: NodeIdentity, texts: Sequence[str]) -> IntArray:
         names = [f"x.{quoted_name(name)}" for name in identity.properties]
         parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
-        # Filter on only the key property with the most distinct values. With an IN list for each
-        # property, the server would look up every combination.
-        different = [{part[n] for part in parts} for n in range(len(names))]
-        best = max(range(len(names)), key=lambda n: len(different[n]))
-        values = {"values": [v for t in different[best] for v in _values(t, identity.types[best])]}
-        others = "".join(f" AND {name} IS NOT NULL" for name in names if name != names[best])
+        match, values = _key_search(identity, names, parts)
         columns = ", ".join(f"collect({name})" for name in ("id(x)", *names))
-        query = (
-            f"MATCH {_node(identity.label)} WHERE {names[best]} IN $values{others} RETURN {columns}"
-        )
+        rows = self._database.run(f"{match} RETURN {columns}", {"values": values})
         found: dict[str, int] = {}
-        for node, *key in zip(*self._database.run(query, values)[0], strict=True):
+        for node, *key in zip(*rows[0], strict=True):
             text = KEY_SEPARATOR.join(map(id_text, key))
-            found[text] = SEVERAL if text in found else node
+            found[text] = node if found.get(text, node) == node else SEVERAL
         return np.array([found.get(text, NOWHERE) for text in texts], np.int64)
 
     def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
@@ -237,6 +230,25 @@ class Existing:
                 found.ids[row] = likes[0]
             elif batch.single and pair[own] in at_node:
                 found.stale[row] = at_node.pop(pair[own])
+
+
+def _key_search(
+    identity: NodeIdentity, names: Sequence[str], parts: Sequence[Sequence[str]]
+) -> tuple[str, list[Any]]:
+    """Return clauses that find at least the nodes with these keys, and their ``$values``."""
+    node = _node(identity.label)
+    # Only a whole key can use a composite index. Each of its parts may have two types.
+    if len(names) > 1 and len(parts) * 2 ** len(names) <= _KEYS_A_QUERY:
+        equal = " AND ".join(f"{name} = key[{n}]" for n, name in enumerate(names))
+        keys = [[*key] for part in parts for key in product(*map(_values, part, identity.types))]
+        return f"UNWIND $values AS key MATCH {node} WHERE {equal}", keys
+    # Filter on only the key property with the most distinct values. With an IN list for each
+    # property, the server would look up every combination.
+    different = [{part[n] for part in parts} for n in range(len(names))]
+    best = max(range(len(names)), key=lambda n: len(different[n]))
+    values = [v for text in different[best] for v in _values(text, identity.types[best])]
+    others = "".join(f" AND {name} IS NOT NULL" for name in names if name != names[best])
+    return f"MATCH {node} WHERE {names[best]} IN $values{others}", values
 
 
 def has_first_nodes(database: ImportTarget, source: ImportInput) -> bool:
