@@ -114,7 +114,7 @@ class Applier:
             if mapping.ends:
                 ((count,),) = graph.run(_ALL_RELATIONSHIPS.format(quoted_name(mapping.type)), {})
                 if count <= TRANSACTION_ROWS_MAX:
-                    relationships.deleted.update(relationships.stored(*links_of(mapping)))
+                    relationships.deleted.update(relationships.stored(next(links_of(mapping))))
             else:
                 query = _ALL_NODES.format(quoted_name(mapping.labels[0]))
                 ((ids,),) = graph.run(query, {"limit": TRANSACTION_ROWS_MAX + 1})

@@ -211,8 +211,9 @@ class FollowJob:
         self.progress.enter("refreshing", self._refresh_reason)
         with self._graph.writing():
             self._graph.store(position=0, files=str(self._address))
+        snapshot = SourceSnapshot(source, self._graph, creates_slot=True)
         try:
-            with SourceSnapshot(source, self._graph, creates_slot=True) as snapshot:
+            with snapshot:
                 self._refresh_from(source, snapshot, stored)
         except BaseException as error:
             # The next session needs a new slot anyway. Until then, this one would only keep log.
