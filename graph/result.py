@@ -7,6 +7,7 @@ from typing import Any
 
 from msgspec import Struct
 
+from rayft.graph.cypher.runtime.budget import WritePart
 from rayft.graph.notifications import Notification
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
@@ -51,6 +52,8 @@ class Result(Struct, eq=False):
     # The notifications that arose during execution. A read can add more while its rows are pulled.
     met: Sequence[Notification] = ()
     _notifications: tuple[Notification, ...] = ()
+    # The writes that the caller must still make, each in a transaction (``split_writes.py``).
+    parts: Sequence[WritePart] = ()
 
     @property
     def notifications(self) -> tuple[Notification, ...]:

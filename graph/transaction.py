@@ -435,7 +435,7 @@ class Transaction:
         execution.writer = writer
         batches: list[Batch] = []
         try:
-            for chunk in executable.operator.stream(execution):
+            for chunk in (prepared.operator or executable.operator).stream(execution):
                 if prepared.held:
                     execution.budget.charge(chunk_bytes(chunk))
                     vectors: Any = [chunk.columns[name] for name in executable.fields]
@@ -457,6 +457,7 @@ class Transaction:
         if prepared.held:
             return Result(executable.fields, iter(batches), "w", writer.counters, met=warnings)
         result = _result(prepared, executable, execution, iter(batches), writer.counters)
+        result.parts = execution.budget.write_parts or ()
         if not result.profiled:
             result.held = batches
         return result

@@ -27,7 +27,7 @@ from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ALL, PROPERTY, TYPE, PackedProjection, type_part
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.results import MUTATED, check_new_type, chunks_of
-from rayft.graph.gds.writing import check_writable, write_node_property, write_relationships
+from rayft.graph.gds.writing import check_writable, write_node_properties, write_relationships
 from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk, Vector
 
@@ -100,11 +100,12 @@ def _write_node_properties(call: Call, name: Any, keys: Any, labels: Any, given:
     for each in keys if isinstance(keys, list) else [keys]:
         pairs = each.items() if isinstance(each, Mapping) else [(each, each)]
         renamed.update(_names("nodeProperties", list(pair)) for pair in pairs)  # type: ignore[misc]
-    written = 0
     with running(call.execution, "Write node properties", configuration) as job:
+        columns = []
         for key, stored in renamed.items():
             positions, values = _property_of(projection, key, labels)
-            written += write_node_property(call, projection.ids[positions], stored, values)
+            columns.append((projection.ids[positions], stored, values))
+        written = write_node_properties(call, columns)
     yield {
         "writeMillis": job.lap_ms(),
         "graphName": name,

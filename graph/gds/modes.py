@@ -23,7 +23,7 @@ from rayft.graph.gds.estimates import ESTIMATE, estimate_run
 from rayft.graph.gds.invocation import Invocation
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.packed_projection import ProjectionSubset
-from rayft.graph.gds.writing import check_writable
+from rayft.graph.gds.writing import check_size, check_writable
 
 __all__ = ["mode_procedures"]
 
@@ -38,6 +38,7 @@ _SELECTION = (
     option("nodeLabels", "strings", ("*",)),
     option("relationshipTypes", "strings", ("*",)),
 )
+_FLOAT_BYTES = 4  # the least that a number of an embedding takes in the log
 _TIMES = ("preProcessingMillis", "computeMillis", "postProcessingMillis")
 
 
@@ -106,6 +107,8 @@ class _AlgorithmMode:
                 algorithm.form.check_mutate(projection, configuration)
             elif mode == "write":
                 check_writable(projection)
+                numbers = selection.count * configuration.get("embeddingDimension", 0)
+                check_size(call, _FLOAT_BYTES * numbers)
             times = {"preProcessingMillis": job.lap_ms(), "postProcessingMillis": 0}
             streams = mode == "stream"
             run = Invocation(

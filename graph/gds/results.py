@@ -25,7 +25,7 @@ from rayft.graph.gds.packed_projection import (
     type_part,
 )
 from rayft.graph.gds.parts import Array
-from rayft.graph.gds.writing import write_node_property, write_relationships
+from rayft.graph.gds.writing import write_node_properties, write_relationships
 from rayft.graph.library.apoc.creation import virtual_relationship_of
 from rayft.graph.values.references import NodeRef, PathRef, objects, tighten
 from rayft.graph.values.vector import Chunk
@@ -138,7 +138,7 @@ class NodeResult(AlgorithmResult):
 
     def write(self, call: Call, configuration: Configuration) -> int:
         key, columns = configuration["writeProperty"], self.columns
-        return write_node_property(call, columns["nodeId"], key, columns[self.stored])
+        return write_node_properties(call, [(columns["nodeId"], key, columns[self.stored])])
 
     def mutate(
         self, selection: ProjectionSubset, configuration: Configuration

@@ -1,32 +1,49 @@
 """Writes results to the database in short steps, between which a call can be terminated.
 
 Nodes that were deleted since the projection was made are left out. Properties are written *blind*
-(``SetNodeProperty.blind``), so other clients may change the same nodes meanwhile.
+(``SetNodeProperty.blind``), so other clients may change the same nodes meanwhile. A result that is
+too large for one transaction is left to the caller in parts, if it allows that
+(``graph/split_writes.py``).
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
+from typing import NamedTuple
 
 import numpy as np
 
 from rayft.graph.algorithms.node_values import as_vector, is_present, pieces
+from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
+from rayft.graph.cypher.runtime.budget import WritePart
 from rayft.graph.cypher.runtime.procedure import Call
+from rayft.graph.errors import ErrorText, LimitError
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.packed_projection import PackedProjection
 from rayft.graph.gds.parts import Array
 from rayft.graph.storage.entity_changes import NewNode
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet
+from rayft.graph.storage.write_set_codec import encode
 
 __all__ = [
+    "check_size",
     "check_writable",
     "is_blind",
     "without_deleted_nodes",
-    "write_node_property",
+    "write_node_properties",
     "write_relationships",
 ]
+
+# The rows from which the size of a result is estimated.
+_SAMPLE_ROWS = 1_024
+# A result is split from this share of the limit on, since its size is only estimated.
+_FULL_SHARE = 0.98
+# The size of one part of a result that is split, as a share of the limit of a transaction. Servers
+# then need little memory for it, and the estimate may be far off.
+_PART_SHARE = 1 / 8
 
 
 def check_writable(projection: PackedProjection) -> None:
@@ -38,37 +55,104 @@ def check_writable(projection: PackedProjection) -> None:
         )
 
 
-def write_node_property(call: Call, ids: Array, key: str, values: Array) -> int:
-    """Set a node property, skipping missing values. Return the number of values written."""
-    written = 0
-    for piece in pieces(values):
-        kept = call.changes.root.nodes_alive(ids[piece]) & is_present(values[piece])
-        step = WriteSet()
-        step.set_node_property(ids[piece][kept], key, as_vector(values[piece][kept]), blind=True)
-        call.changes.apply(step)
-        written += int(np.count_nonzero(kept))
-    return written
+def check_size(call: Call, size_bytes: int) -> None:
+    """Raise ``LimitError`` if a result of at least this size cannot be written."""
+    bytes_max = call.budget.write_bytes_max
+    if bytes_max is not None and size_bytes > bytes_max and call.budget.write_parts is None:
+        raise LimitError(
+            ErrorText(
+                f"The result would take {size_bytes >> 20} MiB, but a transaction may write at "
+                f"most {bytes_max >> 20} MiB.",
+                "Run this call as a statement of its own, outside an explicit transaction and "
+                "without a rayft.transaction_id. It then writes in several transactions.",
+            ),
+            code="Neo.ClientError.General.LimitReached",
+        )
+
+
+class _Table(NamedTuple):
+    """Rows to write. ``step`` makes the write set for some of them."""
+
+    ends: tuple[Array, ...]  # the nodes that must still exist for a row to be written
+    values: tuple[Array, ...]
+    step: Callable[[Root, IdAllocator, slice], WriteSet]
+
+    def pieces(self) -> list[slice]:
+        return list(pieces(*self.ends[:1], *self.values))
+
+    def write(self, some: list[slice], changes: ProcedureWrites) -> int:
+        written = 0
+        for piece in some:
+            changes.apply(step := self.step(changes.root, changes.allocator, piece))
+            written += step.rows
+        return written
+
+    def row_bytes(self, root: Root) -> float:
+        """Estimate the bytes of a row in the log, from a sample."""
+        sample = slice(0, None, max(len(self.ends[0]) // _SAMPLE_ROWS, 1))
+        step = self.step(root, IdAllocator(0, 0), sample)
+        return len(encode(step, matrices=True)) / len(self.ends[0][sample])
+
+
+def _write(call: Call, tables: list[_Table]) -> int:
+    """Write tables, or leave them to the caller in parts. Return the number of rows written."""
+    parts, bytes_max = call.budget.write_parts, call.budget.write_bytes_max
+    tables = [table for table in tables if len(table.ends[0])]
+    if parts is not None and bytes_max is not None:
+        root = call.changes.root
+        sizes = [table.row_bytes(root) for table in tables]
+        pairs = list(zip(tables, sizes, strict=True))
+        if sum(len(table.ends[0]) * size for table, size in pairs) > bytes_max * _FULL_SHARE:
+            for table, size in pairs:
+                parts += _parts(table, max(int(bytes_max * _PART_SHARE / size), 1), root)
+            return sum(part.rows for part in parts)
+    return sum(table.write(table.pieces(), call.changes) for table in tables)
+
+
+def _parts(table: _Table, rows_max: int, root: Root) -> Iterator[WritePart]:
+    count, size = len(table.ends[0]), min(table.pieces()[0].stop, rows_max)
+    for start in range(0, count, rows_max):
+        stop = min(start + rows_max, count)
+        kept = [root.nodes_alive(ids[start:stop]) for ids in table.ends]
+        if len(table.ends) == 1:  # a node without a value gets no property
+            kept.append(is_present(table.values[0][start:stop]))
+        some = [slice(at, min(at + size, stop)) for at in range(start, stop, size)]
+        yield WritePart(int(np.all(kept, axis=0).sum()), partial(table.write, some))
+
+
+def write_node_properties(call: Call, columns: Iterable[tuple[Array, str, Array]]) -> int:
+    """Set properties, each given as (ids, key, values). Return the number of values written.
+
+    Missing values are skipped.
+    """
+
+    def step(ids: Array, key: str, values: Array, root: Root, _: object, rows: slice) -> WriteSet:
+        kept = root.nodes_alive(ids[rows]) & is_present(values[rows])
+        made = WriteSet()
+        made.set_node_property(ids[rows][kept], key, as_vector(values[rows][kept]), blind=True)
+        return made
+
+    return _write(call, [_Table(each[:1], each[2:], partial(step, *each)) for each in columns])
 
 
 def write_relationships(
     call: Call, type_name: str, sources: Array, targets: Array, properties: Mapping[str, Array]
 ) -> int:
     """Create relationships between the nodes with these ids; return how many."""
-    written = 0
-    for piece in pieces(sources, *properties.values()):
-        root = call.changes.root
-        kept = root.nodes_alive(sources[piece]) & root.nodes_alive(targets[piece])
+
+    def step(root: Root, allocator: IdAllocator, rows: slice) -> WriteSet:
+        kept = root.nodes_alive(sources[rows]) & root.nodes_alive(targets[rows])
         count = int(np.count_nonzero(kept))
-        first, step = call.changes.allocator.relationships(count), WriteSet()
-        columns = {key: as_vector(values[piece][kept]) for key, values in properties.items()}
+        first, made = allocator.relationships(count), WriteSet()
+        columns = {key: as_vector(values[rows][kept]) for key, values in properties.items()}
         for column in columns.values():
             if column.typed:
                 column.valid = is_present(column.data)
-        ends = sources[piece][kept], targets[piece][kept]
-        step.create_relationships(np.arange(first, first + count), type_name, *ends, columns)
-        call.changes.apply(step)
-        written += count
-    return written
+        ends = sources[rows][kept], targets[rows][kept]
+        made.create_relationships(np.arange(first, first + count), type_name, *ends, columns)
+        return made
+
+    return _write(call, [_Table((sources, targets), tuple(properties.values()), step)])
 
 
 def is_blind(write_set: WriteSet) -> bool:

@@ -14,6 +14,7 @@ from typing import Any, NoReturn
 from msgspec import Struct
 from msgspec.structs import replace
 
+from rayft.actors.base.limits import TRANSACTION_BYTES_MAX
 from rayft.actors.database.auth.users import NOBODY
 from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.runtime import Runtime
@@ -52,6 +53,7 @@ class StatementContext(Struct, frozen=True, eq=False):
             caller=_no_user,
             temporary_files=runtime.spill_files,
             disk_bytes_max=disk_bytes_max,
+            write_bytes_max=TRANSACTION_BYTES_MAX,
         )
         return cls(-1, Request(login=NOBODY), SYSTEM, engine, runtime, limits)
 

@@ -215,7 +215,8 @@ class Dispatcher:
                 "rayft.transaction_id. Nothing was done; run it without one.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
-        return partial(BatchedRun, self._machine)
+        writer = self._machine.writer
+        return partial(BatchedRun, self._executor, lambda one: writer.submit([one], admitted=True))
 
     def _begin_in_past(self, context: RequestContext, view: View) -> None:
         """Begin a transaction on the past state that its request names, in any thread."""

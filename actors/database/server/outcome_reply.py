@@ -15,6 +15,7 @@ from rayft.actors.database.rpc.requests import Outcome
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
+from rayft.graph.split_writes import may_split
 
 __all__ = ["outcome_reply"]
 
@@ -31,7 +32,7 @@ def outcome_reply(executor: Executor, replica: Replica, context: RequestContext)
         # No right is checked: the write is done, and its database may be gone by now.
         engine = executor.binder.engine(context.database.record)
         prepared = context.prepared = engine.prepare(request.statement.query)
-        if prepared.in_transactions:
+        if prepared.in_transactions or may_split(prepared):
             batches = replica.outcomes.batches(context.gateway, request.write)
             raise GraphError(
                 "The server that ran the statement was lost before the statement ended. Before "

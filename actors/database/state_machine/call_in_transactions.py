@@ -34,15 +34,16 @@ from msgspec.structs import replace
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import View
+from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.statements.transaction_rows import transaction_name
 from rayft.bolt import status as codes
 from rayft.graph.engine import BatchedStatement, BatchStep
 from rayft.graph.errors import GraphError
+from rayft.graph.split_writes import SplitWrite
 from rayft.graph.storage.store import Root
 
 __all__ = ["BatchedRun"]
@@ -65,18 +66,28 @@ class _Batch:
 
 
 class BatchedRun:
-    """One execution of a CALL IN TRANSACTIONS statement. Creating the object starts it."""
+    """One execution of a statement that commits in batches. Creating the object starts it.
 
-    def __init__(self, machine: StateMachine, context: RequestContext, view: View) -> None:
+    ``submit`` queues a write. ``split`` is given for a write that turned out to be too large.
+    """
+
+    def __init__(
+        self,
+        executor: Executor,
+        submit: Callable[[RequestContext], None],
+        context: RequestContext,
+        view: View,
+        split: SplitWrite | None = None,
+    ) -> None:
         assert context.prepared is not None and context.transaction is not None
-        self._machine = machine
-        self._executor = executor = machine.executor
+        self._submit_write = submit
+        self._executor = executor
         self._context = context
         self._transaction = context.transaction
         self._transaction.is_batched = True
         self._root, self._index = view.root, view.index
         self._own = executor.context_of(context.transaction)
-        self._statement = BatchedStatement(
+        self._statement = split or BatchedStatement(
             context.prepared,
             context.parameters,
             limits=self._own.limits,
@@ -203,7 +214,7 @@ class BatchedRun:
         )
         context.parameters = dict(self._statement.parameters)
         self._batches.append(batch)
-        self._machine.writer.submit([context], admitted=True)
+        self._submit_write(context)
 
     def _fail(self, end: Exception | Reply) -> None:
         statement = self._statement

@@ -33,6 +33,7 @@ from rayft.graph.cypher.syntax import (
     With,
 )
 from rayft.graph.cypher.syntax.commands import Action, Command, TransactionControl
+from rayft.graph.cypher.syntax.gds_names import GDS
 from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.errors import CypherError, CypherSyntaxError
 
@@ -41,6 +42,7 @@ __all__ = [
     "ProcedureCalls",
     "QueryWithTables",
     "TransactionUse",
+    "calls_gds",
     "classify",
     "commits_in_batches",
     "database_of_triggers",
@@ -187,6 +189,15 @@ def transaction_use(text: str) -> TransactionUse:
         return TransactionUse.SEVERAL
     changes_schema = any(map(_SCHEMA_PROCEDURE.fullmatch, calls))
     return TransactionUse.OWN if changes_schema else TransactionUse.SHARED
+
+
+def calls_gds(text: str) -> bool:
+    """Whether a query calls a procedure of ``gds``, which may write in several transactions."""
+    try:
+        nodes = all_nodes(parse(without_use(text)))
+    except CypherError:
+        return False
+    return any(isinstance(each, CallProcedure) and each.name.startswith(GDS) for each in nodes)
 
 
 def commits_in_batches(text: str) -> bool:

@@ -32,6 +32,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.execution.query_settings import READ_LEVELS
 from rayft.actors.database.statements.classification import (
     QueryWithTables,
+    calls_gds,
     classify,
     commits_in_batches,
     rules_of,
@@ -71,6 +72,7 @@ RESEND_PAUSE_SECONDS = 0.05
 NOT_OPEN = "the transaction is not open: use it inside its with block"
 
 _NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
+_TOO_LARGE = "Neo.ClientError.General.LimitReached"
 _LEVELS = (False, True, *READ_LEVELS)
 _ISOLATION_KEY = "rayft.isolation"
 _STALENESS_KEY = "rayft.max_staleness_ms"
@@ -193,6 +195,13 @@ class QueryRunner:
                     connection.abort()
                     if (sent and not repeats) or self.gives_up(error):
                         _unknown(error)
+                    continue
+                except QueryError as error:
+                    if not (own_key and not sent and error.code == _TOO_LARGE and calls_gds(text)):
+                        raise
+                    # Without a key, the result may be written in several transactions.
+                    repeats, own_key = False, ""
+                    options = options._replace(transaction_id=None)
                     continue
                 if sent and result.fields and result.summary.get("repeated"):
                     raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _ROWS_LOST)

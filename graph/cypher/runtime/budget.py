@@ -38,6 +38,7 @@ __all__ = [
     "QueryLimits",
     "SharedMemory",
     "StatementCaller",
+    "WritePart",
     "chunk_bytes",
     "vector_bytes",
 ]
@@ -109,6 +110,13 @@ class StatementCaller(NamedTuple):
     invoker: StatementCaller | None = None
 
 
+class WritePart(Struct, frozen=True):
+    """A part of a procedure's write, which a later transaction makes."""
+
+    rows: int
+    write: Callable[[Any], object]  # takes the ``ProcedureWrites`` of that transaction
+
+
 class QueryLimits(Struct, eq=False, frozen=True):
     """The resource limits and permissions of one statement."""
 
@@ -143,6 +151,10 @@ class QueryLimits(Struct, eq=False, frozen=True):
     # The files and the disk limit for spilling. If either is missing, rows must fit in memory.
     temporary_files: TemporaryFiles | None = None
     disk_bytes_max: int = 0
+    # The size of the largest write set that the caller can commit; None: any.
+    write_bytes_max: int | None = None
+    # Whether a procedure may leave a larger write to the caller, in parts (``split_writes.py``).
+    may_split: bool = False
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -185,6 +197,8 @@ class Budget:
         "nested_properties",
         "progress",
         "used_bytes",
+        "write_bytes_max",
+        "write_parts",
     )
 
     def __init__(self, limits: QueryLimits) -> None:
@@ -200,6 +214,9 @@ class Budget:
         self._memory = limits.memory
         self._owner = limits.owner
         self.nested_properties = limits.nested_properties
+        self.write_bytes_max = limits.write_bytes_max
+        # The writes that are left to the caller; None if it takes none.
+        self.write_parts: list[WritePart] | None = [] if limits.may_split else None
         self._disk, self._disk_bytes_max = limits.temporary_files, limits.disk_bytes_max
         self._files: StatementFiles | None = None
         self.may_spill = self._disk is not None and self._disk_bytes_max > 0

@@ -267,6 +267,8 @@ class Prepared:
     text: str = ""
     # The counter of virtual ids that all pieces of one run share.
     virtual_ids: Iterator[int] | None = None
+    # For a part of a write that was split, the operator that runs in place of the plan's.
+    operator: Operator | None = None
 
     @property
     def in_transactions(self) -> bool:

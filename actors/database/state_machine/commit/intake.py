@@ -11,6 +11,7 @@ from functools import partial
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import transaction_gone
 from rayft.actors.database.execution.isolation.key_set import KeySet
@@ -18,6 +19,7 @@ from rayft.actors.database.execution.projections import changes_only_catalog
 from rayft.actors.database.execution.scheduler import InlineTrial, Overran
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Settle
+from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.database.state_machine.commit.cdc import check_not_following, write_sets_of
 from rayft.actors.database.state_machine.commit.entry import done
 from rayft.actors.database.state_machine.commit.idempotency import is_repeated, settle
@@ -42,6 +44,7 @@ from rayft.graph.errors import (
     GraphTypeError,
     RequiredPropertyError,
 )
+from rayft.graph.split_writes import SplitWrite
 from rayft.graph.storage.cdc.change_log import OFF
 
 __all__ = ["Intake"]
@@ -175,7 +178,8 @@ class Intake:
                 started, write = clock(), self._try(context)
                 self._enter_statements([context], write, clock() - started)
             elif self._take_over(finished, None):
-                self._succeed(context, finished.finished.write.results[0])
+                result = finished.finished.write.results[0]
+                (self._write_parts if result.parts else self._succeed)(context, result)
         except Locked as locked:
             self._locked[context] = locked.keys
         except BlockedByLongWrite:
@@ -215,6 +219,13 @@ class Intake:
         self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
         if context.on_proposed is not None:
             self.entry.afterwards.append(context.on_proposed)
+
+    def _write_parts(self, context: RequestContext, result: Result) -> None:
+        """Continue a statement that has written nothing, because its write is too large."""
+        assert context.prepared is not None, "it has run"
+        split = SplitWrite(context.prepared, context.parameters, result)
+        view = View(context.database.view(), self.replica.applied_index)
+        BatchedRun(self.executor, self.resubmit, context, view, split)
 
     def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
         """Make a blocked statement wait for its locks, or else release the locks that it holds."""

@@ -19,6 +19,7 @@ from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.engine import Result, Transaction
+from rayft.graph.split_writes import may_split
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
@@ -41,8 +42,12 @@ class WriteRunner:
             write_set = self.firer.run_backlog(context, root := start.fork(), supervision)
             return _write_of(context, start, write_set, root, [])
         fires = bool(start.triggers.active)
+        # An idempotency key stands for one transaction.
+        is_alone = context.on_reply is None and not transaction.idempotency_key
         own = executor.context_of(transaction).limited(
-            cancelled=supervision.cancelled, before_rows=supervision.before_rows
+            cancelled=supervision.cancelled,
+            before_rows=supervision.before_rows,
+            may_split=is_alone and may_split(context.prepared),
         )
         work = own.new_transaction(start, database.ids, explicit=fires and defers_checks(start))
         result = work.run(context.prepared, context.parameters)

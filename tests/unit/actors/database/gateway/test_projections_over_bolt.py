@@ -7,6 +7,10 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError, Neo4jError
 
+import rayft
+from rayft.actors.base import limits
+from rayft.actors.database.execution import statement_context
+
 GRAPH = "CREATE (a:P {n: 1})-[:R]->(b:P {n: 2}), (a)-[:R]->(:P {n: 3})"
 PROJECT = "MATCH (a)-->(b) RETURN gds.graph.project($name, a, b).nodeCount"
 DEGREES = "CALL gds.graph.nodeProperty.stream('g', 'd') YIELD propertyValue RETURN propertyValue"
@@ -66,3 +70,62 @@ def test_projections_count_against_a_limit_on_memory() -> None:
             assert made == list("abcd"[: "abcd".index(name)]) != []
             session.run("CALL gds.graph.drop($names)", names=made).consume()
             session.run(noise, name=name).consume()
+
+
+EMBED = "CALL gds.fastRP.write('g', {embeddingDimension: $size, writeProperty: $key})"
+EMBEDDED = "MATCH (n) WHERE n[$key] IS NOT NULL RETURN count(*)"
+
+
+@pytest.fixture
+def small_transactions(monkeypatch):
+    """A driver for a projected ring of 1,000 nodes, where a transaction may write 200 kB."""
+    monkeypatch.setattr(limits, "TRANSACTION_BYTES_MAX", 200_000)
+    monkeypatch.setattr(statement_context, "TRANSACTION_BYTES_MAX", 200_000)
+    with BoltCluster(1) as cluster, cluster.driver() as driver:
+        driver.execute_query("UNWIND range(0, 999) AS i CREATE (:P {i: i})")
+        driver.execute_query("MATCH (a:P), (b:P {i: (a.i + 1) % 1000}) CREATE (a)-[:R]->(b)")
+        driver.execute_query(PROJECT, name="g")
+        yield driver, cluster.address()
+
+
+@pytest.mark.extended
+def test_a_large_result_is_written_in_several_transactions(small_transactions) -> None:
+    driver, address = small_transactions
+    with rayft.connect(f"bolt://{address}") as db:
+        db.query(EMBED, size=128, key="handle").consume()
+        assert read(driver, EMBEDDED, key="handle") == [1000]
+    with driver.session() as session:
+        result = session.run(EMBED, size=128, key="large")
+        assert result.single()["nodePropertiesWritten"] == 1000
+        assert result.consume().counters.properties_set == 1000
+        assert read(driver, EMBEDDED, key="large") == [1000]
+        similar = "{nodeProperties: 'e', topK: 30, writeRelationshipType: 'S', writeProperty: 's'}"
+        session.run("CALL gds.fastRP.mutate('g', {embeddingDimension: 8, mutateProperty: 'e'})")
+        written = session.run(f"CALL gds.knn.write('g', {similar})").single()[
+            "relationshipsWritten"
+        ]
+        assert read(driver, "MATCH ()-[s:S]->() RETURN count(s.s)") == [written] == [30_000]
+        for refused in (
+            lambda: driver.execute_query(EMBED, size=128, key="no"),
+            lambda: session.run(
+                f"{EMBED} YIELD nodeCount {EMBEDDED}", size=128, key="no"
+            ).consume(),
+        ):
+            with pytest.raises(ClientError, match=r"result would take.*statement of its own"):
+                refused()
+
+
+@pytest.mark.extended
+def test_a_failed_write_says_how_far_it_got_and_a_small_one_is_atomic(small_transactions) -> None:
+    driver, _ = small_transactions
+    driver.execute_query("MATCH (n:P {i: 900}) SET n:Last")
+    driver.execute_query("CREATE CONSTRAINT FOR (n:Last) REQUIRE n.e IS :: STRING")
+    with driver.session() as session:
+        with pytest.raises(ClientError):
+            session.run(EMBED, size=16, key="e").consume()
+        assert read(driver, EMBEDDED, key="e") == [0]
+        with pytest.raises(ClientError) as raised:
+            session.run(EMBED, size=128, key="e").consume()
+    (count,) = read(driver, EMBEDDED, key="e")
+    assert count > 0 and f"first {count} of its 1,000 rows stay written" in raised.value.message
+    assert "Nothing" not in raised.value.message

@@ -1,0 +1,105 @@
+"""Writes a result that is too large for one transaction, in several.
+
+A procedure such as ``gds.fastRP.write`` learns the size of its result as it runs. If that exceeds
+the limit of a transaction, and the caller allows it, the procedure writes nothing, and leaves the
+parts of its write in ``Result.parts``. The caller then runs them as it runs the batches of
+``CALL { } IN TRANSACTIONS`` (``in_transactions.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from typing import Any
+
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
+from rayft.graph.cypher.runtime.budget import WritePart
+from rayft.graph.cypher.statements.prepared import Prepared
+from rayft.graph.cypher.syntax import CallProcedure, Mode, Query, Return, With
+from rayft.graph.cypher.syntax.variables import has_pattern
+from rayft.graph.errors import GraphError
+from rayft.graph.in_transactions import BatchStep
+from rayft.graph.notifications import Notification
+from rayft.graph.result import Result
+from rayft.graph.storage.store import Root
+
+__all__ = ["SplitWrite", "may_split"]
+
+
+def may_split(prepared: Prepared) -> bool:
+    """Whether a statement is one call of ``gds`` whose writes no later clause can read."""
+    shape, statement = prepared.shape, prepared.shape.statement
+    if not shape.analysed.only_gds_writes or prepared.only_catalog or shape.pieces:
+        return False
+    assert isinstance(statement, Query), "only a query calls procedures"
+    clauses = [clause for part in statement.parts for clause in part.clauses]
+    others = [clause for clause in clauses if not isinstance(clause, Return | With)]
+    is_one_call = len(others) == 1 and isinstance(others[0], CallProcedure)
+    return is_one_call and not has_pattern(tuple(clauses))
+
+
+class _PartOperator(Operator):
+    """Writes one part, and gives no rows."""
+
+    __slots__ = ("part",)
+
+    def __init__(self, part: WritePart) -> None:
+        self.part = part
+
+    def run(self, execution: Execution) -> Iterator[Any]:
+        self.part.write(ProcedureWrites(execution))
+        yield from ()
+
+
+class SplitWrite:
+    """The transactions that write the parts of a result. It is used like a ``BatchedStatement``."""
+
+    is_concurrent = False
+
+    def __init__(self, prepared: Prepared, parameters: Mapping[str, Any], result: Result) -> None:
+        self.batches = self.steps = 0
+        self.parameters = parameters
+        self._prepared = replace(prepared, fields=(), mode=Mode.RUN, held=True)
+        self._result = result
+
+    def next(self, root: Callable[[], Root]) -> BatchStep | None:
+        """The next part's transaction, or None at the end."""
+        if self.batches == len(self._result.parts):
+            return None
+        operator = _PartOperator(self._result.parts[self.batches])
+        return BatchStep(replace(self._prepared, operator=operator), False)
+
+    def next_concurrent(self, _: int) -> BatchStep | None:
+        """A part waits until the one before it is committed."""
+        return None
+
+    def done(self, result: Result, name: str) -> None:
+        """Record that the current part was committed."""
+        assert self._result.counters is not None and result.counters is not None, "both write"
+        self._result.counters.add(result.counters)
+        self.batches = self.steps = self.batches + 1
+
+    def failed(self, error: GraphError, name: str) -> None:
+        """End the statement with the error of the current part."""
+        raise error
+
+    def ended(self, error: GraphError) -> GraphError:
+        """Extend the error that aborts the statement to say how much stays written."""
+        rows, message = [part.rows for part in self._result.parts], error.message
+        if self.batches and error.parts is not None:  # its outcome would be that nothing was done
+            message = f"{error.parts.cause} {error.parts.remedy}".rstrip()
+        return GraphError(
+            f"{message} The result is too large for one transaction, and the first "
+            f"{sum(rows[: self.batches]):,} of its {sum(rows):,} rows stay written. "
+            f"(Transactions committed: {self.batches})",
+            code=error.code,
+        )
+
+    def result(self) -> Result:
+        """The statement's result, after the last part."""
+        self._result.parts = ()
+        return self._result
+
+    def notifications(self, root: Root) -> tuple[Notification, ...]:
+        return self._result.notifications
