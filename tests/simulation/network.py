@@ -66,6 +66,8 @@ class Network:
             delay_us = self._delay_us()
             if swarm.link_bytes_per_second and link not in self.blocked:
                 delay_us = self._transmit(link, traffic, len(data), delay_us)
+            else:
+                delay_us += swarm.round_trip_us // 2
             self._convey(link, lambda: target.deliver(data), delay_us)
         if link in self.blocked and random.random() < UNREACHABLE:
             count["unreachable"] += 1
