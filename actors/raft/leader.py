@@ -23,7 +23,7 @@ from rayft.actors.raft.messages import (
     ReadIndex,
 )
 from rayft.actors.raft.progress import Progress
-from rayft.actors.raft.quorum import majority_value
+from rayft.actors.raft.quorum import majority, majority_value
 from rayft.actors.raft.ready import (
     ProgressState,
     ProposalRefused,
@@ -139,10 +139,18 @@ def _start_round(state: State, leadership: Leadership, read_rounds_max: int) -> 
 
 
 def _note_round_trips(state: State, leadership: Leadership) -> None:
-    """Compute the round trip within which a majority answers. Negation puts the nearest first."""
-    smoothed_ms = _reached(state, leadership, 0, lambda one: -int(one.round_trip.smoothed_ms))
-    min_ms = _reached(state, leadership, 0, lambda one: -one.round_trip.min_ms)
-    leadership.quorum_round_trip = QuorumRoundTrip(-smoothed_ms, -min_ms)
+    """Compute the round trip within which a majority answers.
+
+    A follower that does not answer, such as a lost former leader, does not count as near.
+    """
+    voters = state.membership.voters
+    answering = [
+        progress.round_trip
+        for progress in map(leadership.progress.__getitem__, state.other_voters)
+        if progress.round_trip.is_measured and not progress.is_silent(state.now_ms, state.config)
+    ]
+    needed = majority(len(voters)) - (state.id in voters)
+    leadership.quorum_round_trip = QuorumRoundTrip.of_nearest(needed, answering)
 
 
 def _send_heartbeat(

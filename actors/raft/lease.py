@@ -26,10 +26,6 @@ Two events need special care:
 
 from __future__ import annotations
 
-from operator import attrgetter
-
-from rayft.actors.raft.quorum import majority
-from rayft.actors.raft.round_trip import RoundTrip
 from rayft.actors.raft.state import Leadership, State
 
 __all__ = [
@@ -56,27 +52,13 @@ def wanted_ms(state: State, leadership: Leadership, *, has_reads: bool) -> int:
     """
     if leadership.handover is not None or state.is_witness:
         return 0
-    config = state.config
-    round_trip = _majority_round_trip(state, leadership) if config.read_lease_max_ms else None
-    if round_trip is None or round_trip.min_ms < config.distant_round_trip_ms:
+    config, round_trip = state.config, leadership.quorum_round_trip
+    if not config.read_lease_max_ms or round_trip.latest_min_ms < config.distant_round_trip_ms:
         return config.read_lease_ms if has_reads else 0
+    round_trip_ms = max(round_trip.smoothed_ms, round_trip.latest_min_ms)
     # The leader uses three quarters of this, which leaves half of the sum for delays.
-    grown_ms = 2 * (config.heartbeat_interval_ms + int(round_trip.smoothed_ms))
+    grown_ms = 2 * (config.heartbeat_interval_ms + round_trip_ms)
     return max(config.read_lease_ms, min(grown_ms, config.read_lease_max_ms))
-
-
-def _majority_round_trip(state: State, leadership: Leadership) -> RoundTrip | None:
-    """The round trip to the farthest voter of the nearest majority; None if it is not known."""
-    voters = state.membership.voters
-    needed = majority(len(voters)) - (state.id in voters)
-    followers = (leadership.progress[voter] for voter in state.other_voters)
-    round_trips = [
-        progress.round_trip
-        for progress in followers
-        if progress.round_trip.is_measured and not progress.is_silent(state.now_ms, state.config)
-    ]
-    round_trips.sort(key=attrgetter("min_ms"))
-    return round_trips[needed - 1] if 0 < needed <= len(round_trips) else None
 
 
 def relied_on_until(asked_ms: int, promised_ms: int) -> int:

@@ -4,13 +4,15 @@ Every round of heartbeats has a context of its own, which the follower's reply r
 says when its heartbeat left, even if other heartbeats were lost or are still in flight. The
 follower answers without waiting for its disk.
 
-Two estimates are kept. The smoothed one is TCP's (RFC 6298), and includes the time in queues and in
-busy processes. The recent minimum leaves most of that out, and so stands for the distance.
+Three estimates are kept. The smoothed one is TCP's (RFC 6298), and includes the time in queues and
+in busy processes. The recent minimum leaves most of that out, and so stands for the distance. The
+minimum of the latest few samples shows within a few heartbeats that the distance has grown.
 """
 
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Sequence
 from typing import NamedTuple
 
 __all__ = ["QuorumRoundTrip", "RoundTrip"]
@@ -19,35 +21,61 @@ __all__ = ["QuorumRoundTrip", "RoundTrip"]
 _GAIN = 1 / 8
 # The minimum covers the samples of the current period and of the one before it.
 _PERIOD_MS = 5000
+# So many slow samples in a row are taken for a longer route, and fewer for a busy moment.
+_LATEST_SAMPLES = 4
 # The limit on unanswered heartbeats whose departure is remembered. Later ones are not measured.
 _UNANSWERED_MAX = 64
 
 
 class QuorumRoundTrip(NamedTuple):
-    """Both estimates for the nearest majority, which decides how long a commit takes."""
+    """The estimates for the nearest majority, which decides how long a commit takes."""
 
     smoothed_ms: int = 0
     min_ms: int = 0
+    latest_min_ms: int = 0
+
+    @staticmethod
+    def of_nearest(count: int, round_trips: Sequence[RoundTrip]) -> QuorumRoundTrip:
+        """The times within which ``count`` of these followers answer; 0 if there are too few."""
+        if not 0 < count <= len(round_trips):
+            return QuorumRoundTrip()
+        return QuorumRoundTrip(
+            sorted(int(one.smoothed_ms) for one in round_trips)[count - 1],
+            sorted(one.min_ms for one in round_trips)[count - 1],
+            sorted(one.latest_min_ms for one in round_trips)[count - 1],
+        )
 
 
 class RoundTrip:
-    """The estimates for one follower, in milliseconds. Both are 0 before the first reply."""
+    """The estimates for one follower, in milliseconds. All are 0 before the first reply."""
 
-    __slots__ = ("_period_end_ms", "_period_min_ms", "_unanswered", "min_ms", "smoothed_ms")
+    __slots__ = (
+        "_latest",
+        "_period_end_ms",
+        "_period_min_ms",
+        "_unanswered",
+        "min_ms",
+        "smoothed_ms",
+    )
 
     def __init__(self) -> None:
         self.smoothed_ms = 0.0
         self.min_ms = 0
         # The context and the departure time of each unanswered heartbeat, oldest first.
         self._unanswered: deque[tuple[int, int]] = deque()
+        self._latest: deque[int] = deque(maxlen=_LATEST_SAMPLES)
         self._period_min_ms = 0
-        # It is 0 before the first sample.
         self._period_end_ms = 0
 
     @property
     def is_measured(self) -> bool:
         """Whether any reply has been measured."""
-        return self._period_end_ms > 0
+        return bool(self._latest)
+
+    @property
+    def latest_min_ms(self) -> int:
+        """The minimum of the latest few samples."""
+        return min(self._latest, default=0)
 
     def sent(self, context: int, now_ms: int) -> None:
         """Record the departure of the heartbeat of round ``context``."""
@@ -73,6 +101,7 @@ class RoundTrip:
     def _add_sample(self, sample_ms: int, now_ms: int) -> None:
         if not self.is_measured:
             self.smoothed_ms = self._period_min_ms = sample_ms
+        self._latest.append(sample_ms)
         self.smoothed_ms += _GAIN * (sample_ms - self.smoothed_ms)
         if now_ms >= self._period_end_ms:
             self._period_end_ms = now_ms + _PERIOD_MS

@@ -129,6 +129,19 @@ def test_heartbeats_ask_for_a_lease_if_the_majority_is_distant(round_trips, sett
     assert beats[-1].lease_ms == asked_ms
 
 
+def test_the_lease_follows_a_new_route_within_a_few_heartbeats_but_not_a_busy_moment():
+    core = leader(**GROWING)
+
+    def asked(duration_ms, round_trip_ms):
+        end_ms = core._state.now_ms + duration_ms
+        beats = beat_until(core, end_ms, {2: round_trip_ms, 3: round_trip_ms})
+        return [beat.lease_ms for some in beats for beat in some]
+
+    assert not any(asked(100, 1) + asked(40, 15) + asked(100, 1))
+    assert asked(80, 15)[-1] == 2 * (10 + 15)
+    assert asked(30, 1)[-1] == 0
+
+
 @pytest.mark.parametrize(("promised_max", "held"), [(1000, {True}), (8, {False})])
 def test_a_distant_leader_always_has_the_lease_that_was_promised(promised_max, held):
     core = leader(**GROWING)
