@@ -208,6 +208,4 @@ class Progress:
             inflight_bytes=self.window.inflight_bytes,
             heard_ms=self.heard_ms,
             snapshot_offset=self.transfer.offset if self.transfer else 0,
-            round_trip_ms=self.round_trip.smoothed_ms,
-            round_trip_min_ms=self.round_trip.min_ms,
         )

@@ -276,9 +276,6 @@ class ProgressStatus:
     heard_ms: int
     # Bytes of the snapshot that the follower has taken; 0 outside SNAPSHOT.
     snapshot_offset: int
-    # The smoothed and the recent minimum round-trip time (``round_trip.py``); 0 until measured.
-    round_trip_ms: float
-    round_trip_min_ms: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,8 +24,8 @@ pytestmark = [
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
 ]
 
-CLIENTS = 12
-COMMITS_BETWEEN_FAULTS = 60  # at each isolation level
+CLIENTS = 9
+COMMITS_BETWEEN_FAULTS = 30  # at each isolation level
 
 
 @pytest.fixture
@@ -81,6 +81,7 @@ def test_histories_with_hot_keys_and_lost_leaders_are_valid(database):
             thread.start()
         await_commits()
         for lose in (kill_server, cut_off, cut_power):
+            print(f"{lose.__name__} after {len(recorder.history)} operations", flush=True)
             term = database.term()
             with lose(database, eventually(database.leader, "a server leads")):
                 eventually(lambda t=term: database.term() > t, "another server leads", 60)

@@ -23,7 +23,8 @@ def test_a_reply_is_matched_with_its_own_heartbeat_though_later_ones_have_left()
     step(core, Tick(core.deadline_ms))
     core.advance_clock(sent_ms + 70)
     step(core, HeartbeatReply(core.term, 2, 1, first.context))
-    measured = {p.peer: (p.round_trip_ms, p.round_trip_min_ms) for p in core.status().progress}
+    trips = {peer: one.round_trip for peer, one in core._state.leadership.progress.items()}
+    measured = {peer: (trip.smoothed_ms, trip.min_ms) for peer, trip in trips.items()}
     assert measured == {2: (70, 70), 3: (0, 0)}
 
 
