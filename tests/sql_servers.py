@@ -59,7 +59,7 @@ def postgresql():
 
 
 @contextmanager
-def postgresql_server():
+def postgresql_server(wal_level="logical"):
     """Yield an object with an ``address``. Its ``crash()`` kills and restarts the server."""
     programs = Path(program("initdb")).resolve().parent
     with _place() as (folder, port, options):
@@ -68,7 +68,7 @@ def postgresql_server():
         subprocess.run([programs / "initdb", *flags], check=True, **options)
         command = [programs / "postgres", "-Ddata", "-h127.0.0.1", f"-p{port}", f"-k{folder}", "-F"]
         command += ["--timezone=Asia/Kolkata", "--datestyle=German", "--autovacuum=off"]
-        command.append("--wal_level=logical")
+        command.append(f"--wal_level={wal_level}")
         with ExitStack() as running:
 
             def start():

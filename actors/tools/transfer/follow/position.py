@@ -29,9 +29,11 @@ MERGE {_NODE} SET p.token = $token, p.position = coalesce(p.position, 0)
 RETURN p.position, coalesce(p.digest, ''), coalesce(p.history, '')
 """
 _FENCE: Final = f"MATCH {_NODE} WHERE p.token = $token SET p += $values RETURN count(p)"
+_HOLDS: Final = f"MATCH {_NODE} WHERE p.token = $token RETURN count(p)"
 _FORGET: Final = f"MATCH {_NODE} DELETE p"
 _ALL: Final = "MATCH (p:RayftImport {phase: 4}) RETURN p.import, p.position, p.owns"
 _PASSING: Final = (codes.COMMIT_OUTCOME_UNKNOWN, codes.TRANSACTION_TIMED_OUT)
+_REPLACED: Final = "the graph was restored, or another follower has taken over"
 # A refresh is one transaction up to this size. An id in a list counts with ``_ID_BYTES``.
 _REFRESH_BYTES_MAX: Final = 8 * 2**20
 _ID_BYTES: Final = 80
@@ -82,6 +84,11 @@ class FencedGraph:
         self._token = uuid4().hex
         return StoredPosition(*self.run(_CLAIM, {"slot": self._slot, "token": self._token})[0])
 
+    def check_claim(self) -> None:
+        """Raise ``Interrupted`` if the next write would be shut out."""
+        if self.run(_HOLDS, {"slot": self._slot, "token": self._token}) != [[1]]:
+            raise Interrupted(_REPLACED)
+
     def refuse_rivals(self, owned: Sequence[str]) -> None:
         """Raise ``FileProblem`` if another slot is followed into one of these labels or types."""
         for slot, _, others in self.run(_ALL, {}):
@@ -127,7 +134,7 @@ class FencedGraph:
         values = {**values, "token": uuid4().hex}
         parameters = {"slot": self._slot, "token": self._token, "values": values}
         if self._transaction.run(_FENCE, parameters) != [[1]]:
-            raise Interrupted("the graph was restored, or another follower has taken over")
+            raise Interrupted(_REPLACED)
         self._token = values["token"]
         return self._transaction
 

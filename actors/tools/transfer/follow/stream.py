@@ -28,7 +28,7 @@ _GATHER_SECONDS: Final = 0.1
 _GATHER_SECONDS_MAX: Final = 2.0
 _IDLE_SECONDS: Final = 0.5
 _POLL_SECONDS: Final = 0.05
-_CATALOG_SECONDS: Final = 5.0  # the longest time between two looks at the catalog
+_CHECK_SECONDS: Final = 5.0  # how often an idle follower looks at the catalog and at the graph
 _CHANGED: Final = "the definition of a table has changed"
 
 
@@ -72,8 +72,9 @@ class ChangeStream:
             self._gather(data)
         if batch.is_full or (is_due and (not data or waited > _GATHER_SECONDS_MAX)):
             self._write(self._gatherer.take())
-        elif now - self._checked_at > _CATALOG_SECONDS and not batch.transactions:
+        elif now - self._checked_at > _CHECK_SECONDS and not batch.transactions:
             self._check_catalog()
+            self._graph.check_claim()
             self._progress.advance(self._position)
 
     def _gather(self, data: bytes) -> None:

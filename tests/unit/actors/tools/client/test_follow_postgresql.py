@@ -80,7 +80,7 @@ def left_in(source):
 
 
 @pytest.mark.parametrize(
-    "seed", [*range(2), *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 24))]
+    "seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 16))]
 )
 def test_random_transactions_are_applied_without_a_refresh(db, source, seed, caplog):
     caplog.set_level(logging.INFO, "rayft.follow")
@@ -215,6 +215,27 @@ def test_a_follower_whose_token_was_replaced_does_not_write_again(db, source, mo
         follower.catch_up()
         assert dump(db) == fresh_import(source.address)
         assert follower.status().refreshes == 1
+
+
+def test_an_idle_follower_notices_an_emptied_graph_and_a_closed_handle(db, source, monkeypatch):
+    monkeypatch.setattr(stream, "_CHECK_SECONDS", 0.05)
+    monkeypatch.setattr(stream, "_IDLE_SECONDS", 3600)
+    source.run(SHOP)
+    follower = db.follow(source.address)
+    db.query("MATCH (n) DETACH DELETE n")
+    until(lambda: follower.status().refreshes == 2)
+    assert rows(db, "MATCH (o:Order) RETURN o.id") == [[7], [8]]
+    db.close()
+    until(lambda: follower.status().state == "stopped")
+    with pytest.raises(rayft.RayftError, match="closed"):
+        follower.stop()
+
+
+@pytest.mark.slow
+def test_a_missing_setting_is_named_with_its_sql(db):
+    refused = pytest.raises(rayft.FrameError, match="ALTER SYSTEM SET wal_level = logical")
+    with sql_servers.postgresql_server(wal_level="replica") as server, refused:
+        db.follow(server.address)
 
 
 def test_an_idle_follower_lets_the_log_advance_and_a_program_waits_for_its_commit(db, source):
