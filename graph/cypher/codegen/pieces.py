@@ -27,7 +27,6 @@ from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.operators.writes.update import entity_reads
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.entity_changes import RelationshipDeleted
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.writes.regrouped import in_columns
@@ -91,8 +90,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
             context.deleted_relationships = DeletedRelationships(writer.root)
         deleted = [step.id for step in changes.steps if type(step) is RelationshipDeleted]
         context.deleted_relationships.add({id: overlay.relationship_entry(id) for id in deleted})
-    is_restricted = stored_root(writer.root) is not writer.root
-    writer.apply(in_columns(writer.root, changes, is_restricted), counters)
+    writer.apply(in_columns(writer.root, changes, writer.is_restricted), counters)
     return pick(rows, np.array(origins, dtype=np.int64), chunk_of(program.added, values).columns)
 
 

@@ -77,6 +77,11 @@ class StatementWriter:
         # ``run_piece`` of ``codegen/pieces.py``, or None if generated code must not run.
         self.run_piece: Callable[..., Chunk | None] | None = None
 
+    @property
+    def is_restricted(self) -> bool:
+        """Whether each step is checked against a user's privileges."""
+        return stored_root(self.root) is not self.root
+
     def new_step(self) -> WriteSet:
         """Create an empty write set, which accepts nested properties if the database does."""
         return WriteSet(allows_nested=self._budget.nested_properties)
@@ -111,7 +116,7 @@ class StatementWriter:
         """Like ``apply``, but values that are already stored may be counted without a write."""
         left_out = 0
         # A restricted user needs the privilege for every value, and must learn no hidden one.
-        if step.entity_changes is None and stored_root(self.root) is self.root:
+        if step.entity_changes is None and not self.is_restricted:
             step, left_out = without_unchanged(self.root, step, self._new_ids)
         self.apply(step)
         self.counters.properties_set += left_out

@@ -216,6 +216,26 @@ def test_the_error_of_a_constraint_shows_no_hidden_value(graph, texts):
     assert "777" not in caught.value.message
 
 
+def test_a_subquery_that_deletes_for_many_rows_keeps_to_the_privileges(graph):
+    text = (
+        "UNWIND range(1, 20) AS i CALL (i) { MATCH (n:Person {name: 'Ann'}) "
+        "OPTIONAL MATCH (n)-[l:LAST]->(old) DETACH DELETE old CREATE (n)-[:LAST]->(:Log {i: i}) }"
+    )
+    with pytest.raises(GraphError, match="DELETE"):
+        run(graph, ALL | privileges("DELETE", labels=["Log"], denied=True), text)
+    run(graph, NO_SECRETS, text)
+    assert graph.column("MATCH (l:Log) RETURN l.i") == [20]
+    with pytest.raises(ConnectedNodeError, match="cannot see all of them"):
+        run(graph, NO_SECRETS, text.replace("(n)-[l:LAST]->(old)", "(old:Boss)"))
+
+
+def test_writing_an_unchanged_value_takes_the_privilege(graph):
+    graph.run("UNWIND range(1, 50) AS i CREATE (:Log {i: i, k: 1})")
+    given = ALL | privileges("SET PROPERTY", keys=["k"], denied=True)
+    with pytest.raises(GraphError, match="`k`"):
+        run(graph, given, "MATCH (l:Log) SET l += {i: 0, k: 1}")
+
+
 def test_a_node_with_a_hidden_relationship_is_not_deleted(graph):
     with pytest.raises(ConnectedNodeError, match="cannot see all of them"):
         run(graph, NO_SECRETS, "MATCH (n:Boss) DETACH DELETE n")
