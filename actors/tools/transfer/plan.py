@@ -27,6 +27,7 @@ from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.mapping_file import (
     MappingFile,
     earlier_mapping,
+    keep_invalid_mapping,
     save_mapping,
 )
 from rayft.actors.tools.transfer.mapping.options import Choice, MappingOptions
@@ -156,9 +157,10 @@ class ImportPlan:
         earlier = None if original else earlier_mapping(path)
         named = {one.table: one for one in self.files.tables}
         proposed = [(named[one.table], one.mapping) for one in self.tables]
+        replaced = [] if earlier else keep_invalid_mapping(path)
         save_mapping(path, proposed, self.options, earlier, original)
         if earlier is None:
-            return self
+            return replace(self, notes=[*self.notes, *replaced])
         pairs = MappingFile(path).mappings([t.table for t in self.tables], allows_missing=True)
         tables = [MappedTable(table, mapping, append=self.append) for table, mapping in pairs]
         return replace(

@@ -49,7 +49,7 @@ from rayft.actors.tools.transfer.tables.table import RAY_PART, Table
 from rayft.actors.tools.transfer.tables.type_guess import DATABASE_NULLS
 from rayft.actors.tools.transfer.typed_text import UNKNOWN_DECIMAL, TextConventions
 
-__all__ = ["MappingFile", "earlier_mapping", "save_mapping"]
+__all__ = ["MappingFile", "earlier_mapping", "keep_invalid_mapping", "save_mapping"]
 
 _SAVE_AGAIN: Final = "Saving it again from the source, without --mapping, adds what is new"
 
@@ -324,16 +324,29 @@ def _needs(entries: Sequence[TableEntry], relation: Relation, column: str) -> bo
 
 
 def earlier_mapping(path: Path) -> MappingFile | None:
-    """Read the mapping that saving to ``path`` will update, if there is one.
-
-    Raises ``FileProblem`` if it is not valid, because its edits would be lost.
-    """
+    """Read the mapping that saving to ``path`` will update, if there is a valid one."""
     if not (path.is_file() and _is_mapping(path)):
         return None
     try:
         return MappingFile(path)
-    except FileProblem as error:
-        raise FileProblem(f"{error}. Correct or delete it, and save again") from None
+    except FileProblem:
+        return None
+
+
+def keep_invalid_mapping(path: Path) -> list[str]:
+    """Copy an invalid mapping that saving is about to replace. Returns a note if there is one."""
+    if path.is_file() and _is_mapping(path):
+        try:
+            MappingFile(path)
+        except FileProblem as problem:
+            return [f"{problem}. It is replaced, and its edits are kept only in {_back_up(path)}"]
+    return []
+
+
+def _back_up(path: Path) -> Path:
+    copy = path.with_name(f"{path.name}.bak")
+    copy.write_bytes(path.read_bytes())
+    return copy
 
 
 def save_mapping(
@@ -370,8 +383,7 @@ def save_mapping(
         text := _text(earlier.updated(document, [named for named, _ in tables], options))
     ) != before:
         if re.search(rb"(?m)(^|\s)#", old):
-            (copy := path.with_name(f"{path.name}.bak")).write_bytes(old)
-            earlier.notes.append(f"the comments of {path} are kept only in {copy}")
+            earlier.notes.append(f"the comments of {path} are kept only in {_back_up(path)}")
         path.write_text(text, "utf-8")
 
 

@@ -41,7 +41,8 @@ def test_every_field_arrives(kind):
 def test_a_reply_has_the_fields_of_the_last_release_in_their_places():
     data = encode_replies([Reply(1, Status.MORE, attempt=6, committed=True, database="d")])
     fields = [1, 1, 0, 0, b"", b"", b"", 6, False, True, False, False, "d"]
-    assert data == PREFIX + msgpack.encode([fields])
+    assert data == PREFIX + msgpack.encode([[*fields, None]])  # 0.7.0 skips the last one
+    assert decode_replies(PREFIX + msgpack.encode([fields])) == decode_replies(data)
 
 
 def test_what_a_newer_version_adds_is_skipped():
@@ -50,7 +51,7 @@ def test_what_a_newer_version_adds_is_skipped():
         requests.Pull(id=1, cursor=2),
         requests.Unknown(id=2, attempt=5),
     ]
-    fields = [1, 0, 2, 0, b"", b"", b"", 3, False, False, False, False, "", 0, "new"]
+    fields = [1, 0, 2, 0, b"", b"", b"", 3, False, False, False, False, "", None, "new"]
     assert decode_replies(PREFIX + msgpack.encode([fields])) == [
         Reply(1, Status.DONE, 2, attempt=3)
     ]

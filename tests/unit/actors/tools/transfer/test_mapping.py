@@ -277,8 +277,9 @@ def test_saving_a_mapping_again_keeps_its_edits_but_obeys_flags(command: Command
     command("s --save-mapping m.yaml --reference team_id=none")
     assert "PLAYS" not in file.read_text() and "pin: ignore" in file.read_text()
     file.write_text(broken := file.read_text().replace("labels:", "lables:"))
-    command("s --save-mapping m.yaml", status=1)
-    assert file.read_text() == broken
+    command("s --save-mapping m.yaml")
+    assert "unknown field `lables`" in command.said and "m.yaml.bak" in command.said
+    assert Path("m.yaml.bak").read_text() == broken != file.read_text()
 
 
 @pytest.mark.parametrize(
