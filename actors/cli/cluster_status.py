@@ -93,7 +93,7 @@ class ClusterStatus:
     refused_writes: str = ""
     databases: DatabasesStatus | None = None  # None: unknown
     slow: tuple[int, ...] = ()  # the servers whose disk, host or network is slow
-    zone_tolerance: ZoneTolerance | None = None  # None without zones, or without a leader
+    zone_tolerance: ZoneTolerance | None = None  # None without zones, a leader or a working voter
 
     @property
     def summary(self) -> str:
@@ -196,7 +196,7 @@ def status_of(
     problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
     slow = tuple(row["id"] for row in members if _is_slow(row))
     status = ClusterStatus(shown, leader, max(0, spare), problems, term, refused, slow=slow)
-    if leader is None or not any(server.zone for server in shown):
+    if leader is None or not current or not any(server.zone for server in shown):
         return status
     working = {server.id: server.zone for server in shown if server.id in current}
     return replace(status, zone_tolerance=zone_tolerance(working, len(voters), current - serving))

@@ -123,7 +123,7 @@ def _offer(
         for server in offered
     )
     # This gateway's own checks say nothing about the distances from other places.
-    late = {s for s, server in view.servers.items() if server.is_late and places == [view.home]}
+    late = view.late if places == [view.home] else set()
     timely = [server for server in offered if server not in late]
     return _Offer(timely or offered, is_in_doubt=is_unmeasured or timely != offered)
 

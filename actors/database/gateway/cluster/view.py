@@ -228,6 +228,12 @@ class ClusterView:
         return nearness.near(self.health.round_trips_ms, self.home, server_ids)
 
     @property
+    def late(self) -> set[int]:
+        """The servers that have just failed a check of their distance."""
+        now = self.clock()
+        return {s for s, one in self.servers.items() if one.is_late and now < one.checked_until}
+
+    @property
     def serving_leader(self) -> int:
         """The id of the leader if it is alive, responds and has a graph, otherwise 0."""
         server = self.servers.get(self.leader)

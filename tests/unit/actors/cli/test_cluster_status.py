@@ -188,6 +188,11 @@ def test_the_loss_of_a_zone(zones, third, survives, text) -> None:
     assert text in found["summary"]
 
 
+def test_zones_are_not_judged_while_no_voter_works() -> None:
+    status = status_of([row(1, "leader", health="hung", zone="a")], [])
+    assert "zone" not in status.summary
+
+
 def test_each_group_is_judged_by_its_own_zones() -> None:
     whole = json_of_groups({0: in_zones("abc"), 1: in_zones("abb")})
     assert whole["zone_tolerance"] == {"survives": False, "needed": ("b",), "unplaced": ()}

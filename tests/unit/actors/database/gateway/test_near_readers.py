@@ -123,6 +123,8 @@ def test_a_server_that_answers_late_twice_is_left_out_for_a_while(misses, reader
                 servers.answer(request, Status.DONE)
         table = await task
         assert (addresses(table), table["ttl"] == TTL_IN_DOUBT_SECONDS) == (readers, misses == 2)
+        await servers.skip(TTL_IN_DOUBT_SECONDS)
+        assert addresses(table_of(servers.router.view)) == [2, 3]
 
     run(test)
 
