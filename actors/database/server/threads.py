@@ -162,7 +162,8 @@ class LogThread:
             self._is_sample &= not has_synced
             self._is_probing, has_synced = False, True
         seconds = self._sync_log()
-        self._meter.end(is_sample=has_synced and self._is_sample)
+        # Without probes, the time of the last large write would describe an idle disk for ever.
+        self._meter.end(is_sample=has_synced and self._is_sample and self._probe is not None)
         self._is_sample = True
         return seconds
 
