@@ -13,7 +13,6 @@ from rayft.actors.database.rpc.requests import Administer, EraseDeletedData
 from rayft.actors.database.storage import disk_probe
 from rayft.bolt.packstream import unpack
 
-
 pytestmark = pytest.mark.extended
 
 
