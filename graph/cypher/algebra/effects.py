@@ -214,7 +214,7 @@ def sees_own_writes(
     The operators find other dependencies between rows by comparing the entities in the rows.
     ``relationships`` are variables that are known to hold relationships.
     """
-    reach = reach_of(own_parts(write), functions)
+    reach = reach_of(own_parts(write), functions) - {"ends"}  # SET checks its rows for those
     if not reach or "graph" in reach or isinstance(write, (p.Delete, p.WritingCall)):
         return bool(reach)
     if "relationships" in reach and getattr(write, "relationships", ()):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import read_by, sees_own_writes
+from rayft.graph.cypher.algebra.effects import reach_of, read_by, sees_own_writes
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.writes import create, merge, update
@@ -87,7 +87,8 @@ def _update_items(
         return update.UpdateItems(steps, each_row=each_row)
     parts = descendants(tuple((item.value, item.names) for item in items))
     parameters = frozenset(x.name for x in parts if isinstance(x, Parameter))
-    return update.UpdateItems(steps, parameters, each_row)
+    reads_ends = "ends" in reach_of(items, compiler.functions)
+    return update.UpdateItems(steps, parameters, each_row, reads_ends)
 
 
 def _sees_own_writes(compiler: Compiler, plan: p.Plan, columns: Columns) -> bool:

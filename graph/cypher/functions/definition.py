@@ -42,7 +42,7 @@ Implementation = Callable[..., Any]
 VectorImplementation = Callable[[Context, Sequence[Vector], int], Vector | None]
 
 Reads = Literal["key", "label", "type", "graph"]
-Reach = Literal["relationships", "nodes", "graph"]
+Reach = Literal["relationships", "ends", "nodes", "graph"]
 
 ImplementationT = TypeVar("ImplementationT", bound=Implementation)
 
@@ -72,6 +72,7 @@ class Function:
     asserts: bool = False
     # What it looks at beyond its arguments and their labels and properties: their
     # ``relationships``, other ``nodes`` such as the ends of a relationship, or the whole ``graph``.
+    # ``ends`` is for a function of any value, which looks at other nodes only for a relationship.
     reach: Reach | None = None
     # Set only for a user's function. A built-in function is described by its family.
     description: Description | None = None

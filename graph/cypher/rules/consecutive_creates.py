@@ -24,7 +24,7 @@ def consecutive_creates(plan: Plan) -> Plan:
         below = plan.input
         made = bound_by(below)
         new = (*plan.nodes, *plan.relationships)
-        looks = reach_of((new, below.nodes, below.relationships)) - {"nodes"}
+        looks = reach_of((new, below.nodes, below.relationships)) - {"ends", "nodes"}
         if not (made & free_variables(new) or looks or has_state(new)):
             nodes = below.nodes + plan.nodes
             relationships = below.relationships + plan.relationships

@@ -77,6 +77,7 @@ class UpdateItems:
     steps: tuple[UpdateStep, ...]
     parameters: frozenset[str] = frozenset()  # the parameters that the items read
     each_row: bool = False  # whether a function may read entities that are not in its row
+    reads_ends: bool = False  # whether a function reads the nodes of any relationship that it gets
 
     def run(self, execution: Execution, chunk: Chunk) -> None:
         """Apply all items to the rows of a chunk."""
@@ -132,12 +133,19 @@ class UpdateItems:
             yield from _one_by_one(chunk.length)
             return
         written = [chunk.columns[name] for name in sorted(s for s in subjects if s is not None)]
-        if not _conflict(written, [chunk.columns[name] for name in sorted(reads)]):
+        read = [chunk.columns[name] for name in sorted(reads)]
+        if self.reads_ends and _has_kind(read, Kind.RELATIONSHIP) and _has_kind(written, Kind.NODE):
+            yield from _one_by_one(chunk.length)
+        elif not _conflict(written, read):
             yield None
         elif alone and reads <= subjects:
             yield from _by_occurrence(written[0])
         else:
             yield from _one_by_one(chunk.length)
+
+
+def _has_kind(vectors: list[Vector], kind: Kind) -> bool:
+    return any(vector.kind is kind for vector in vectors)
 
 
 def _one_by_one(length: int) -> Iterator[IntArray]:

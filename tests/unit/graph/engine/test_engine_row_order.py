@@ -92,6 +92,8 @@ _THRICE = "MATCH (n:N {i: 1}) UNWIND [1, 2, 3] AS x"
 _OTHERS = [
     (f"{_LINKS} CALL (r, n) {{ SET n.v = startNode(r).v + 1 }}", _VALUES, [1, 2, 3, 4]),
     (f"{_LINKS} SET n.v = apoc.rel.startNode(r).v + 1", _VALUES, [1, 2, 3, 4]),
+    (f"{_LINKS} SET n.v = apoc.convert.fromJsonMap(apoc.convert.toJson(r)).start.properties.v + 1",
+     _VALUES, [1, 2, 3, 4]),
     (f"{_LINKS} WITH n, id(a) AS a SET n.v = gds.util.asNode(a).v + 1", _VALUES, [1, 2, 3, 4]),
     (f"{_THRICE} CALL (n) {{ CREATE (n)-[:S {{k: apoc.node.degree(n)}}]->() }}",
      "MATCH ()-[s:S]->() RETURN s.k ORDER BY s.k", [1, 2, 3]),
@@ -122,6 +124,8 @@ def test_a_write_sees_what_it_wrote_for_earlier_rows(way, text, check, expected)
     [
         "CALL (x) { CREATE (:M {v: my.same(x)}) }",
         "MERGE (m:M {v: x}) SET m += apoc.map.clean({w: x}, [], [])",
+        "CREATE (m:M {v: x}) SET m.json = apoc.convert.toJson(m)",
+        "WITH {v: x} AS row MERGE (m:M {v: row.v}) ON CREATE SET m.json = apoc.convert.toJson(row)",
         "CREATE (:M {v: x})-[r:R]->() SET r.v = startNode(r).v",
         "CALL (x) { CALL apoc.create.node(['M'], {v: [x][0]}) YIELD node FINISH }",
     ],
