@@ -16,7 +16,7 @@ from typing import NamedTuple
 import numpy as np
 
 from rayft.graph.traversal.limits import ARRAY_STEP_WORK, ENTRY_WORK, HeldMemory
-from rayft.graph.traversal.path_sets import UFUNCS, Fold, Formula, Numbers, PathSet
+from rayft.graph.traversal.path_sets import UFUNCS, Fold, Formula, MustListError, Numbers, PathSet
 from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -109,7 +109,18 @@ class _Replay:
             rows, entries, heads = self._steps(graph, nodes)
             values = self._formula.extended(exact.take(nodes.take(rows)), entries)
             nodes, steps = heads, steps + 1
-        return self._finished(exact.take(outputs), outputs)
+        ends = self._any_input(len(outputs)) if self._searched.by_source else outputs
+        return self._finished(exact.take(outputs), ends)
+
+    def _any_input(self, count: int) -> IntArray:
+        """Repeat one input. Raises ``MustListError`` unless ``after`` is the same for all of them.
+
+        Walks from different inputs are merged, so the input of the best one is not known.
+        """
+        inputs, after = self._searched.inputs, self._formula.after
+        if after is not None and len(np.unique(after.take(self._graph.nodes.take(inputs)))) != 1:
+            raise MustListError
+        return inputs[:1].repeat(count)
 
     def from_outputs(self) -> FloatArray:
         """Go against the direction of the search. Each output *owns* the walks that begin there."""
@@ -124,7 +135,8 @@ class _Replay:
         steps_left = np.inf if self._formula.is_required else _OPTIONAL_STEPS_MAX
         while len(nodes):
             done = is_input.take(nodes).nonzero()[0]
-            self._better.at(exact, owners[done], self._finished(values[done], nodes[done]))
+            ends = nodes[done] if self._searched.by_source else outputs.take(owners[done])
+            self._better.at(exact, owners[done], self._finished(values[done], ends))
             if length == self._searched.steps_max:
                 break
             rows, entries, nodes = self._steps(graph, nodes)
@@ -157,9 +169,9 @@ class _Replay:
         entries, heads = graph.relationships.take(taken), graph.targets.take(taken)
         return rows, entries.astype(np.int64), heads.astype(np.int64)
 
-    def _finished(self, values: FloatArray, nodes: IntArray) -> FloatArray:
+    def _finished(self, values: FloatArray, ends: IntArray) -> FloatArray:
         if (after := self._formula.after) is not None:
-            values = self._combine(values, after.take(self._graph.nodes.take(nodes)))
+            values = self._combine(values, after.take(self._graph.nodes.take(ends)))
         return values
 
 

@@ -114,7 +114,7 @@ class Formula:
 
     It begins with ``start`` of the path's source, or of its end if ``reverse`` is set. At each step
     it applies the ``operations``, which have an operand for each edge. Finally it combines the
-    value with ``after`` of the node that it has reached. A null is NaN.
+    value with ``after`` of the path's end, also if ``reverse`` is set. A null is NaN.
 
     ``is_required`` says that the exact rounding is needed, however much work it takes.
     """

@@ -73,6 +73,10 @@ def listed(graph, text):
         f"MATCH p = (a)-[:R*..7]-(:N {{id: 14}}) RETURN a.id, min({KM})",
         f"MATCH p = (a)-[:R*]->(:N {{id: 35}}) RETURN a.id, min({KM}), max({KM})",
         f"MATCH p = (a)-[:R*]->(:N {{id: 35}}) RETURN DISTINCT a.id, {KM}",
+        f"MATCH p = (a)-[:R*..7]-(:N {{id: 14}}) RETURN a.id, min({KM} + a.id * 0.1)",
+        f"MATCH p = (a)-[:R*]->(:N {{id: 35}}) RETURN a.id, max(a.id * 0.1 + {KM})",
+        f"MATCH (b:N) WITH b SKIP 0 MATCH p = (a)-[:R*]->(b) RETURN b.id, max({KM} + a.id * 0.1)",
+        f"MATCH (b:N) WITH b SKIP 0 MATCH p = (a)-[:R*]->(b) RETURN b.id, max({KM} + a.price)",
         f"MATCH (a:N) WITH a SKIP 0 MATCH p = (a)-[:R*]->() RETURN a.id, max({KM})",
         f"MATCH p = (:N {{id: 0}})-[:R*]->(b) RETURN b.id, max({SHARE.replace('1', '1.0')})",
         "MATCH p = (:N {id: 0})-[q:R*]->(b)"
@@ -91,6 +95,11 @@ def test_the_towns_within_a_distance_are_those_from_which_a_search_arrives():
     text = "MATCH p = (a)-[:R*..13]-(:N {{id: 55}}) WHERE {} <= 1.2 RETURN DISTINCT a.id"
     found = sorted(rows(grid(12), text.format(KM), 20_000))
     assert found == sorted({*grid(12).run(text.format(KM).replace("DISTINCT", ""))})
+
+
+def test_a_filter_on_a_sum_plus_a_value_of_the_first_node_lists_no_paths():
+    text = f"MATCH p = (a)-[:R*..30]-(:N {{id: 14}}) WHERE {KM} + a.price < 99 RETURN DISTINCT a"
+    assert len(rows(grid(6), text)) == 36
 
 
 def test_the_cheapest_of_many_paths_that_nearly_tie_comes_first():

@@ -110,7 +110,7 @@ def _fold(
     operations = tuple((how, of_step(operand)) for how, operand in fold.operations)
     divisions = tuple(map(of_step, fold.divisions))
     return CompiledFold(
-        fold.operator, first, term, last, is_plain_sum, fold.in_order, operations, divisions
+        fold.operator, first, term, last, is_plain_sum, fold.begins_at_target, operations, divisions
     )
 
 

@@ -20,12 +20,14 @@ class PathFold:
         at_source: further operands, which may read the node at which the expansion begins.
         at_target: further operands, which may read the node at which it ends.
         in_order: the statement begins with the operands at the pattern's first node, and then takes
-            the steps from left to right. Unless the expansion is reversed, ``at_target`` comes
-            last. The rounding of floats can be reproduced only for such a fold.
+            the steps from left to right. The rounding of floats can be reproduced only for such a
+            fold.
         operations: the operators (``+``, ``*`` or ``/``) and operands that the statement applies at
             each step, if they may round differently from one operation with ``term``.
         divisions: a value for each division at a step, which is a Float if the division's operands
             apart from the accumulator include one. A division of Integers is no product.
+        begins_at_target: ``at_target`` comes before the steps instead of after them. Only a
+            reversed expansion has such a fold.
     """
 
     operator: str
@@ -35,6 +37,7 @@ class PathFold:
     in_order: bool = True
     operations: tuple[tuple[str, Expression], ...] = ()
     divisions: tuple[Expression, ...] = ()
+    begins_at_target: bool = False
 
 
 PATH_LENGTH = PathFold("+", Literal(1), (Literal(0),))

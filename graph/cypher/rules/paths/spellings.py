@@ -174,6 +174,7 @@ class PathScope:
             in_order=update.operations is not None and (step.reverse or not late),
             operations=tuple((how, at_step(operand)) for how, operand in operations),
             divisions=tuple(map(at_step, update.divisions)),
+            begins_at_target=step.reverse and bool(late),
         )
 
     def _with_target(
@@ -181,9 +182,7 @@ class PathScope:
     ) -> p.PathFold | None:
         if fold is None or fold.operator != operator or fold.at_target:
             return None
-        in_order = fold.in_order and not self.expansion.reverse
-        found = replace(fold, at_target=(operand,), in_order=in_order)
-        return found if self._is_known((operand,)) else None
+        return replace(fold, at_target=(operand,)) if self._is_known((operand,)) else None
 
     def _is_known(self, values: tuple[s.Expression | None, ...]) -> bool:
         """Whether these expressions of a later step can already be evaluated in the expansion."""

@@ -36,7 +36,7 @@ class CompiledFold:
     term: StepValue
     last: StepValue | None
     is_plain_sum: bool  # whether it is a sum from 0 of one term that reads only the relationship
-    in_order: bool
+    begins_at_target: bool
     operations: tuple[tuple[str, StepValue], ...]
     divisions: tuple[StepValue, ...]
 
@@ -65,7 +65,7 @@ def evaluated(compiled: CompiledFold, row: RowContext, paths: PathSet, *, revers
     magnitude = sum([np.nansum(np.abs(each.astype(np.float64))) for each in fold.operands])
     if uses * magnitude >= EXACT_FLOAT_MAX:
         raise MustListError
-    starts = [first, last] if reverse and compiled.in_order and last is not None else [first]
+    starts = [first, last] if compiled.begins_at_target and last is not None else [first]
     if compiled.divisions and not any(map(_are_floats, starts)):
         for division in compiled.divisions:
             if not _are_floats(row.of_steps(division, subgraph, reverse=reverse)):
@@ -98,8 +98,10 @@ def formula_of(
         return Formula(start, operations, last, reverse=False)
     if (first != first[0]).any():  # the formula would begin with a value of the node at its end
         raise MustListError
-    start[:] = first[0] if last is None else UFUNCS[fold.operator](first[0], last)
-    return Formula(start, operations, None, reverse=True)
+    if compiled.begins_at_target and last is not None:
+        return Formula(UFUNCS[fold.operator](first[0], last), operations, None, reverse=True)
+    start[:] = first[0]
+    return Formula(start, operations, last, reverse=True)
 
 
 def _are_floats(numbers: Numbers) -> bool:
