@@ -115,7 +115,7 @@ class FollowThread:
 
         with public_errors():
             position, slot = mark_log(self._address), self.job.progress.status().slot
-        wait_for_position(_Reader(self._runner), position, slot, timeout, check)
+        wait_for_position(_Poller(self._runner), position, slot, timeout, check)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +124,18 @@ class _Reader:
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         return [row.values() for row in self.runner.run(text, parameters, QueryOptions())]
+
+
+class _Poller(_Reader):
+    """Raises ``Interrupted`` for a failure that a later attempt may not have."""
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        try:
+            return super().run(text, parameters)
+        except (NotReachable, QueryError) as error:
+            if isinstance(error, QueryError) and not error.retryable:
+                raise
+            raise Interrupted(str(error)) from None
 
 
 def _report(line: str) -> None:
@@ -165,6 +177,6 @@ def wait_for_lsn(runner: QueryRunner, lsn: str, slot: str, timeout: float) -> No
     except ValueError:
         raise FrameError(f"lsn must be a position such as '0/16B3748', not {lsn!r}") from None
     try:
-        wait_for_position(_Reader(runner), position, slot, timeout, check_not_given_up)
+        wait_for_position(_Poller(runner), position, slot, timeout, check_not_given_up)
     except FileProblem as problem:
         raise FrameError(str(problem)) from None

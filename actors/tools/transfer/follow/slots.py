@@ -90,17 +90,25 @@ def wait_for_position(
     """
     deadline = time.monotonic() + timeout
     while True:
-        found = stored_positions(graph)
-        if not slot and len(found) > 1:
-            raise FileProblem(f"the graph follows {', '.join(sorted(found))}: name one with slot=")
-        reached = found.get(slot or min(found, default=""))
-        if reached is not None and reached >= position:
-            return
+        try:
+            reached = _position_of(graph, slot)
+            if reached is not None and reached >= position:
+                return
+            state = f"it is at {lsn_text(reached)}" if reached else "it is being refreshed"
+            state = "it follows no such slot" if reached is None else state
+            state += ". Is a follower running?"
+        except Interrupted as interruption:  # a failover
+            state = str(interruption)
         check()
         if time.monotonic() > deadline:
-            state = f"it is at {lsn_text(reached)}" if reached else "it is being refreshed"
             raise TimeoutError(
-                f"the graph has not reached {lsn_text(position)} within {timeout:g} s: "
-                f"{'it follows no such slot' if reached is None else state}. Is a follower running?"
+                f"the graph has not reached {lsn_text(position)} within {timeout:g} s: {state}"
             )
         time.sleep(_POLL_SECONDS)
+
+
+def _position_of(graph: ImportTarget, slot: str) -> int | None:
+    found = stored_positions(graph)
+    if not slot and len(found) > 1:
+        raise FileProblem(f"the graph follows {', '.join(sorted(found))}: name one with slot=")
+    return found.get(slot or min(found, default=""))
