@@ -15,13 +15,14 @@ which the name None is a wildcard. An unknown kind of expression is assumed to r
 from __future__ import annotations
 
 from collections.abc import Iterator, Set
+from itertools import filterfalse
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.functions.definition import Function, Functions, Reach
 from rayft.graph.cypher.functions.registry import find_function, is_known
 from rayft.graph.cypher.plan.walk import inner_plans, own_parts
-from rayft.graph.cypher.syntax.variables import descendants, nodes_below
+from rayft.graph.cypher.syntax.variables import descendants, nodes_below, rewrite
 from rayft.graph.storage.base.nested_values import top_keys_of
 
 __all__ = [
@@ -214,8 +215,12 @@ def sees_own_writes(
     The operators find other dependencies between rows by comparing the entities in the rows.
     ``relationships`` are variables that are known to hold relationships.
     """
-    reach = reach_of(own_parts(write), functions) - {"ends"}  # SET checks its rows for those
-    if not reach or "graph" in reach or isinstance(write, (p.Delete, p.WritingCall)):
+    # The reach "ends" is left out, because SET checks at run time whether it has relationships.
+    if isinstance(write, (p.Delete, p.WritingCall)):
+        values = write.expressions if isinstance(write, p.Delete) else write.arguments
+        return bool(reach_of(tuple(filterfalse(_is_end, values)), functions) - {"ends"})
+    reach = reach_of(own_parts(write), functions) - {"ends"}
+    if not reach or "graph" in reach:
         return bool(reach)
     if "relationships" in reach and getattr(write, "relationships", ()):
         return True
@@ -224,7 +229,25 @@ def sees_own_writes(
         items = write.on_create + write.on_match
     skipped = [s.Variable(name) for name in relationships]
     changed = _changed(tuple(item for item in items if item.subject not in skipped))
-    return "nodes" in reach and meet(changed, _expressions_read(write, frozenset()))
+    read = _expressions_read(rewrite(own_parts(write), _without_lookup), frozenset())
+    return "nodes" in reach and meet(changed, read)
+
+
+def _is_end(value: s.Expression) -> bool:
+    """Whether a value is just the start or end node of a relationship, which no write changes."""
+    match value:
+        case s.FunctionCall("startnode" | "endnode", (s.Variable(),)):
+            return True
+    return False
+
+
+def _without_lookup(part: object) -> s.Expression | None:
+    """Reduce a call that only finds nodes, and reads nothing of them, to its arguments."""
+    if isinstance(part, s.FunctionCall):
+        function = find_function(part.name)
+        if function is not None and function.reach == "nodes":
+            return s.ListLiteral(part.arguments)
+    return None
 
 
 def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) -> Marks:
@@ -328,7 +351,7 @@ def read_by(node: p.Plan, plain: frozenset[str]) -> Marks:
 
 
 def _seen_by(node: p.Plan, plain: frozenset[str]) -> Marks:
-    marks = _NOTHING if isinstance(node, p.Apply) else _expressions_read(node, plain)
+    marks = _NOTHING if isinstance(node, p.Apply) else _expressions_read(own_parts(node), plain)
     if isinstance(node, (p.Apply, p.Merge)):
         for inner in steps(node.inner if isinstance(node, p.Apply) else node.match):
             marks |= _seen_by(inner, plain)
@@ -349,13 +372,13 @@ def _named_by(step: p.Plan) -> set[Mark]:
 
 def keys_read(node: p.Plan) -> tuple[str, ...] | None:
     """The property keys that a node's own expressions read; None if they may read any."""
-    marks = _expressions_read(node, frozenset())
+    marks = _expressions_read(own_parts(node), frozenset())
     return None if ANY_KEY in marks else tuple(str(name) for kind, name in marks if kind == "key")
 
 
-def _expressions_read(node: p.Plan, plain: frozenset[str]) -> Marks:
+def _expressions_read(parts: tuple[object, ...], plain: frozenset[str]) -> Marks:
     marks: set[Mark] = set()
-    stack = nodes_below(own_parts(node))
+    stack = nodes_below(parts)
     while stack:
         part = stack.pop()
         if isinstance(part, (s.Property, s.Index)) and _is_plain(part, plain):

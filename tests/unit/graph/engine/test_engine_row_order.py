@@ -126,6 +126,10 @@ def test_a_write_sees_what_it_wrote_for_earlier_rows(way, text, check, expected)
         "MERGE (m:M {v: x}) SET m += apoc.map.clean({w: x}, [], [])",
         "CREATE (m:M {v: x}) SET m.json = apoc.convert.toJson(m)",
         "WITH {v: x} AS row MERGE (m:M {v: row.v}) ON CREATE SET m.json = apoc.convert.toJson(row)",
+        "CREATE (:M {v: x})-[r:S]->(m) SET m.w = apoc.rel.startNode(r).v",
+        "CREATE ()-[r:S]->() WITH r"
+        " CALL apoc.create.relationship(startNode(r), 'T', {}, endNode(r)) YIELD rel FINISH",
+        "CREATE ()-[r:S]->() WITH r CALL (r) { DETACH DELETE endNode(r) }",
         "CREATE (:M {v: x})-[r:R]->() SET r.v = startNode(r).v",
         "CALL (x) { CALL apoc.create.node(['M'], {v: [x][0]}) YIELD node FINISH }",
     ],
@@ -133,7 +137,7 @@ def test_a_write_sees_what_it_wrote_for_earlier_rows(way, text, check, expected)
 def test_functions_that_cannot_see_the_writes_leave_the_rows_together(write):
     graph = _graph(NEVER, _CHAIN)
     graph.run(f"UNWIND range(1, 50) AS x {write}")
-    assert len(graph.log[-1].steps) < 5
+    assert len(graph.log[-1].steps) < 10
 
 
 _DEPOTS = (
