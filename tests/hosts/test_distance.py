@@ -95,7 +95,6 @@ def test_histories_with_hot_keys_and_lost_leaders_are_valid(database):
         stopped.set()
         doors.close()
     verdict = workload.check(recorder.history)
-    print(Counter((op.action, op.outcome.value) for op in recorder.history), recorder.errors)
     assert verdict.valid is True, verdict.findings
     assert not recorder.unexpected
 
