@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from router_fakes import REPLICATION_TIMEOUT, Servers, quick, run, run_command
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.database.gateway.cluster.routing_table import home_routing_table, routing_table
 from rayft.actors.database.gateway.commands.database_tables import DatabaseListing, database_rows
@@ -497,5 +497,16 @@ def test_a_gateway_that_ends_finishes_and_begins_nothing() -> None:
         _, sent = await servers.next()
         servers.answer(sent, Status.DONE)
         await task
+
+    run(test)
+
+
+@pytest.mark.parametrize("statement", ["CREATE GROUP", "CREATE GROUP ON SERVERS 1, 3"])
+def test_hosts_of_different_formats_found_no_group(statement: str) -> None:
+    async def test(servers: Servers) -> None:
+        servers.router.meet(Introduction("server", 3, 2, None, format=formats.NEWEST - 1))
+        servers.elect(2, 5)
+        with pytest.raises(RequestFailed, match="runs an older version"):
+            await run_command(servers.caller, statement)
 
     run(test)
