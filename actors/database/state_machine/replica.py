@@ -97,7 +97,7 @@ class Speculation:
     """A command that the leader has executed on the head and proposed, until it commits."""
 
     # The new root and version of each database that the command has written.
-    views: Mapping[ServerDatabase, tuple[Root, int]]
+    views: dict[ServerDatabase, tuple[Root, int]]
     version: int  # rises with every speculation
     payload: bytes
     proposed_at: float
@@ -697,13 +697,15 @@ class Replica:
         for _ in undone:
             self.pending.pop()
         for database in {database for speculation in undone for database in speculation.views}:
-            proposed = (s.views[database][0] for s in reversed(self.pending) if database in s.views)
-            database.undo_to(next(proposed, None) or database.view())
-            if not any(database in speculation.views for speculation in self.pending):
-                # The conflict log still has the keys of the undone versions. Advance the view's
-                # version past them, so that new transactions do not conflict with them.
-                root, index = database.view(), self.applied_index
-                database.set_view(root, database.version, index, self.leading_term)
+            last = next((one for one in reversed(self.pending) if database in one.views), None)
+            root = database.view() if last is None else last.views[database][0]
+            database.undo_to(root)
+            # The conflict log still has the keys of the undone versions. Advance the version of the
+            # newest remaining graph past them, so that new transactions do not conflict with them.
+            if last is None:
+                database.set_view(root, database.version, self.applied_index, self.leading_term)
+            else:
+                last.views[database] = root, database.version
         return undone
 
     def exchange(self, database: ServerDatabase, root: Root) -> None:

@@ -6,7 +6,7 @@ import pytest
 from test_refreshing import WAITS, Bench, add, read
 
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.rpc.requests import Commit
+from rayft.actors.database.rpc.requests import Commit, Rollback
 from rayft.actors.raft.ready import RefusalReason
 from rayft.graph.cypher.codegen import policy
 
@@ -107,6 +107,19 @@ def test_a_transaction_fails_if_what_it_builds_on_is_undone(bench, request_kind)
         request = bench.propose_commit(second)
     assert bench.answer(request) == "DatabaseUnavailable"
     assert bench.do(read(1)) == [[0]]
+
+
+def test_a_write_that_was_undone_behind_a_committed_one_conflicts_with_nobody(bench):
+    second = bench.ahead_of_increment()
+    third = bench.open()
+    bench.send(third, INCREMENT)  # so that the second COMMIT is proposed at once
+    bench.propose_commit(second)
+    kept, refused = bench.leader.proposals()
+    bench.end(third, Rollback)
+    bench.leader.machine.proposal_refused(refused.token, RefusalReason.OVERLOADED)
+    bench.leader.post(kept)
+    assert bench.end(bench.open(INCREMENT)) == []
+    assert bench.do(read(1)) == [[2]]
 
 
 def test_the_lock_stays_with_a_transaction_that_has_moved_ahead(bench):
