@@ -212,7 +212,7 @@ class Overlay:
     def each_node(self, label: str | None) -> Iterator[int]:
         has = self.has_node if label is None else self.label_test(label)
         changed = self._labels
-        added = changed.keys() if label is None else self._labelled.get(label, frozenset())
+        added = set(changed) if label is None else self._labelled.get(label, set())
         stored = self._root.each_node(label)
         others = (n for n in stored if n not in changed or (n not in added and has(n)))
         return merge(others, sorted(filter(has, added)))

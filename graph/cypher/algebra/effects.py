@@ -222,7 +222,7 @@ def sees_own_writes(
     reach = reach_of(own_parts(write), functions) - {"ends"}
     if not reach or "graph" in reach:
         return bool(reach)
-    if "relationships" in reach and getattr(write, "relationships", ()):
+    if "relationships" in reach and isinstance(write, (p.Create, p.Merge)) and write.relationships:
         return True
     items = write.items if isinstance(write, p.Update) else ()
     if isinstance(write, p.Merge):

@@ -52,7 +52,7 @@ def without_unchanged(
         return step, 0
     steps: list[Step] = step.steps.copy()
     for kind, first in zip((SetNodeProperty, SetRelationshipProperty), new_ids, strict=True):
-        settings = {at: each for at, each in enumerate(steps) if isinstance(each, kind)}
+        settings: dict[int, Any] = {at: one for at, one in enumerate(steps) if type(one) is kind}
         for at, thinned in zip(settings, _thinned(root, [*settings.values()], first), strict=True):
             steps[at] = thinned
     steps = [each for each in steps if not isinstance(each, _Setting) or len(each.ids)]
