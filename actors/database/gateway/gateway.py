@@ -257,9 +257,17 @@ class Gateway:
         """Pass a server's message of replies to the router."""
         self._router.in_group(group).on_replies(decode_replies(data))
 
-    def announce(self, server_id: int, term: int, leader: int, role: int, group: int = 0) -> None:
+    def announce(
+        self,
+        server_id: int,
+        term: int,
+        leader: int,
+        role: int,
+        group: int = 0,
+        incarnation: int = 0,
+    ) -> None:
         """Record which leader a server has announced."""
-        self._router.in_group(group).on_announcement(server_id, term, leader, role)
+        self._router.in_group(group).on_announcement(server_id, term, leader, role, incarnation)
 
     def announce_readers(self, term: int, readers: tuple[int, ...], group: int = 0) -> None:
         """Record the members that may answer reads, as the leader has announced them."""

@@ -148,7 +148,7 @@ class GatewayActor:
     ) -> None:
         """Queue a server's announcement of who leads."""
         self._loop.call_soon_threadsafe(
-            self._gateway.announce, server_id, term, leader, role, group
+            self._gateway.announce, server_id, term, leader, role, group, incarnation
         )
 
     @ray.method(concurrency_group="server", num_returns=0)

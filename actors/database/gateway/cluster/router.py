@@ -285,12 +285,17 @@ class Router:
                     router.lose(server)
 
     def on_announcement(
-        self, server_id: int, term: int, leader: int, role: int = Role.FOLLOWER
+        self,
+        server_id: int,
+        term: int,
+        leader: int,
+        role: int = Role.FOLLOWER,
+        incarnation: int = 0,
     ) -> None:
         """Record a server's announcement of the leader: see ``ClusterView.on_announcement``."""
         view = self.view
         before, vacant_before = (view.term, view.leader), view.vacant_term
-        view.on_announcement(server_id, term, leader, role)
+        view.on_announcement(server_id, term, leader, role, incarnation)
         of_leaders = [w for w in self._waiting.values() if w.ask.request.term]
         if view.vacant_term > vacant_before:
             # Requests at a leader that stepped down may still commit, so they get a grace period.

@@ -71,6 +71,7 @@ class ClusterView:
         self._health = GroupHealth()
         self._readers_term = self._unheard_term = 0
         self._term_leader = 0  # the leader of ``term``, even if it has since been lost
+        self._claim = (0, 0)  # the term and the incarnation in a leader's own last announcement
         self._lost_leader: Introduction | None = None  # the last leader that became unreachable
         self.lost_at: dict[int, float] = {}  # when each lost server was last heard of
         # The time, the kind, the server and the term of each recent event.
@@ -114,9 +115,10 @@ class ClusterView:
         if newcomer.server_id == self.home:
             for other in filter(self._is_foreign, self.introductions()):
                 self.lose(other)
-        found_again = newcomer is self._lost_leader and self._term_leader == newcomer.server_id
-        if found_again and self.term > self.vacant_term:
-            # Assume that the reconnected server still leads. If not, it will refuse requests.
+        # A restarted server's election may be announced before its former incarnation is lost.
+        has_led = newcomer is self._lost_leader or self._claim == (self.term, newcomer.incarnation)
+        if has_led and self._term_leader == newcomer.server_id and self.term > self.vacant_term:
+            # Assume that the server still leads. If not, it will refuse requests.
             self.leader = newcomer.server_id
         if self.leader == newcomer.server_id:
             self._deposed_at = None
@@ -155,7 +157,9 @@ class ClusterView:
         if self.leader:
             self.leader, self.leaderless_at = 0, self.clock()
 
-    def on_announcement(self, server_id: int, term: int, leader: int, role: int) -> None:
+    def on_announcement(
+        self, server_id: int, term: int, leader: int, role: int, incarnation: int = 0
+    ) -> None:
         """Record the leader that a server in ``role`` has announced. A later term wins.
 
         A term without a leader is not recorded. A candidate that loses power before it has synced
@@ -171,6 +175,8 @@ class ClusterView:
                 if term > self.term:
                     self._record("elected" if self.term else "leading", leader, term)
                 self.term, self.leader, self._term_leader = term, leader, leader
+                if server_id == leader:
+                    self._claim = term, incarnation
         elif server_id == self._term_leader and (
             term > self.term or (term == self.term and role != Role.CANDIDATE)
         ):

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
+from itertools import permutations
 from pathlib import Path
 from typing import Any
 
@@ -24,6 +25,7 @@ from rayft.actors.database.gateway.gateway import Gateway
 from rayft.actors.database.rpc import transport
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.transport import Transport
+from rayft.actors.raft.ready import Role
 
 
 class Method:
@@ -274,3 +276,25 @@ def test_a_new_life_of_a_lost_leader_does_not_lead() -> None:
         assert router.leader == 0
 
     asyncio.run(test())
+
+
+@pytest.mark.parametrize("order", list(permutations(["elected", "ended", "introduced"])))
+def test_a_restarted_leader_is_known_in_whatever_order_the_news_arrives(monkeypatch, order):
+    """Servers announce only changes, so a gateway that forgot this leader would never learn it."""
+
+    async def test(gateway):
+        view, old = gateway._router.view, Introduction("server", 2, 1, Handle(asyncio.Future))
+        await gateway.introduce([old])
+        gateway.announce(2, 5, 2, Role.LEADER, incarnation=1)
+        for news in order:
+            if news == "elected":
+                gateway.announce(2, 6, 2, Role.LEADER, incarnation=2)
+            elif news == "ended":
+                gateway._router.lose(old)
+            else:
+                await gateway.introduce([Introduction("server", 2, 2, Handle(asyncio.Future))])
+        assert (view.serving_leader, view.term) == (2, 6)
+        await gateway.introduce([Introduction("server", 2, 3, Handle(asyncio.Future))])
+        assert view.serving_leader == 0
+
+    in_gateway(monkeypatch, test)
