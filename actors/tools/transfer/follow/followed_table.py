@@ -178,7 +178,7 @@ def mapping_problems(tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> 
             if makers[link[:2]] > 1:
                 yield f"{link} is mapped twice. Give each its own type"
         for member in members:
-            if not _finds_entity(mapping, member):
+            if not _finds_entity(mapped, member):
                 yield (
                     f"the replica identity of {member.name} does not identify its "
                     f"{'relationships' if mapping.ends else 'nodes'}. Run: "
@@ -190,15 +190,15 @@ def mapping_problems(tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> 
                 yield f"{name} has no key, so its mapping must store its foreign keys as properties"
 
 
-def _finds_entity(mapping: TableMapping, member: Member) -> bool:
+def _finds_entity(mapped: MappedTable, member: Member) -> bool:
     """Whether the old values that the stream sends identify a row's node or relationship."""
-    identity = set(member.identity)
+    mapping, identity = mapped.mapping, set(member.identity)
     if member.has_full_identity:
         return True
     if not mapping.ends:
         return bool(mapping.key_properties) and identity.issuperset(mapping.key)
     ends = [end.columns for end in mapping.ends if identity.issuperset(end.columns)]
-    return all(mapping.column(name).name for name in identity.difference(*ends))
+    return identity.difference(*ends) <= set(mapping.own_columns(mapped.table.header))
 
 
 def _quoted(name: str) -> str:

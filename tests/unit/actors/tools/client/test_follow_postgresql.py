@@ -3,6 +3,7 @@
 import logging
 import re
 import time
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -268,6 +269,22 @@ def test_unfit_tables_are_named_and_the_source_is_left_as_it_was(db, source):
     with pytest.raises(rayft.FrameError, match="one PostgreSQL database"):
         db.follow("mysql://ada@127.0.0.1/shop")
     assert left_in(source) == rows(db, "MATCH (n) RETURN 1") == []
+
+
+def test_relationships_whose_key_is_ignored_need_a_full_identity(db, source):
+    source.run(
+        SHOP + "CREATE TABLE gifts (nr int PRIMARY KEY, giver int NOT NULL REFERENCES customers, "
+        "taker int NOT NULL REFERENCES customers); INSERT INTO gifts VALUES (1, 1, 2), (2, 2, 1)"
+    )
+    db.import_files(source.address, kind="gifts=relationships", save_mapping="m.yaml")
+    Path("m.yaml").write_text(Path("m.yaml").read_text().replace("nr: long", "nr: ignore"))
+    with pytest.raises(rayft.FrameError, match="gifts does not identify its relationships"):
+        db.follow(source.address, mapping="m.yaml")
+    source.run("ALTER TABLE gifts REPLICA IDENTITY FULL")
+    with db.follow(source.address, mapping="m.yaml") as follower:
+        source.run("DELETE FROM gifts WHERE nr = 1")
+        follower.catch_up()
+        assert rows(db, "MATCH (a)-[r:GIFTS]->() RETURN a.id, keys(r)") == [[2, []]]
 
 
 def test_new_tables_and_partitions_without_identity_can_be_updated(db, source):
