@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import fields, replace
@@ -345,6 +346,9 @@ def keep_invalid_mapping(path: Path) -> list[str]:
 
 def _back_up(path: Path) -> Path:
     copy = path.with_name(f"{path.name}.bak")
+    # The mapping may hold a password, so the copy is never readable for more users.
+    copy.touch(0o600)
+    shutil.copymode(path, copy)
     copy.write_bytes(path.read_bytes())
     return copy
 

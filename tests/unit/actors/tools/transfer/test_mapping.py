@@ -267,8 +267,10 @@ def test_saving_a_mapping_again_keeps_its_edits_but_obeys_flags(command: Command
     command.write({"s/teams.csv": "id,name,pin,city\n1,a,7,Ulm\n"})
     command("--mapping m.yaml --save-mapping copy.yaml")
     assert "lacks the column 'city'" in command.said and "city" not in Path("copy.yaml").read_text()
+    file.chmod(0o600)
     command("s --save-mapping m.yaml --column name=title --keep-column team_id")
     assert Path("m.yaml.bak").read_text() == edited
+    assert Path("m.yaml.bak").stat().st_mode == file.stat().st_mode
     command("--mapping m.yaml")
     found = command.graph.values(
         "MATCH (p {id: 5})-[:PLAYS]->(t) RETURN [p.team_id, properties(t)]"
