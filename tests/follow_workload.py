@@ -60,8 +60,7 @@ def fresh_import(address, **options):
 class Workload:
     """Draws a schema from a seed, and then transactions.
 
-    A node keeps a foreign key that is partly null as a property. Unlike a fresh import, a refresh
-    keeps that property for ever, so tests with refreshes do without ``partial_nulls``.
+    With ``partial_nulls``, a foreign key may be partly null, and its node keeps it as a property.
     """
 
     def __init__(self, seed, *, partial_nulls=True):

@@ -252,8 +252,9 @@ class FollowJob:
         owned = followed.applier.patterns()
         self._graph.refuse_rivals(owned)
         # The guard is against a wrong source. What the same source has deleted is always deleted.
-        is_same = stored.history == history
-        options = replace(self._options, max_removed=1.0) if is_same else self._options
+        options = self._options
+        if stored.history == history:
+            options = replace(options, max_removed=1.0, drops_resolved_keys=True)
         with self._graph.writing(is_atomic=False):
             summary = refresh_plan(self._graph, plan, options, lambda rows: self._check_stop())
             digest = "" if summary.skipped else followed.digest

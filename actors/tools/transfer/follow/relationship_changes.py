@@ -24,9 +24,10 @@ from rayft.actors.tools.transfer.refresh.comparison import stored_foreign_keys
 from rayft.actors.tools.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import as_stored
+from rayft.actors.tools.transfer.refresh.resolved_keys import ResolvedKeys
 from rayft.actors.tools.transfer.refresh.stored import read_pages
 from rayft.graph.cypher.syntax.literals import quoted_name
-from rayft.graph.values.vector import BoolArray, IntArray, Vector
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["MissingNodes", "RelationshipChanges", "note_missing"]
 
@@ -90,10 +91,11 @@ class RelationshipChanges:
         # For each link, the relationships of each stored node.
         present = {link: self._by_own_node(link, stored) for link in links.values()}
         self.deleted.update(*(ids for by_node in present.values() for ids in by_node.values()))
+        resolved = ResolvedKeys()
         for batch in checked(changes.new.relationships()):
             own, own_end = own_nodes[batch.lines - 1], batch.own_end
             assert own_end is not None
-            others = own
+            others, linked = own, own[:0]
             if batch.matching is not Matching.REMOVE:
                 keys = batch.keys[1 - own_end]
                 assert keys.identity is not None
@@ -101,12 +103,11 @@ class RelationshipChanges:
                 link = links[batch.names[0][0], labels[::-1] if own_end else labels]
                 others = self._end_nodes(keys)
                 self._refer(link, own[others >= 0], others[others >= 0], present[link])
-                # A node without the relationship has kept its foreign key as a property.
-                is_resolved = (others >= 0) & ~np.isin(own, [*present[link]])
-                values = {n: _without(one, is_resolved) for n, one in batch.key_values.items()}
-                batch = replace(batch, key_values=values)
+                linked = np.array(sorted(present[link]), np.int64)
             batch = replace(batch, ends=[own, others])
             self.foreign_keys += stored_foreign_keys(self._database, batch, own)
+            resolved.add(batch, own, linked)
+        self.foreign_keys += resolved.removals(self._database)
         self.deleted -= self._kept
 
     def _by_own_node(self, link: Link, nodes: list[int]) -> dict[int, list[int]]:
@@ -239,11 +240,6 @@ def _old_batches(old: MappedTable, known: list[int]) -> Iterator[Batch]:
         return MappedTable(old.table, mapping).nodes()
     start, end = mapping.ends[known[0]], mapping.ends[known[-1]]
     return MappedTable(old.table, replace(mapping, start=start, end=end)).relationships()
-
-
-def _without(values: Vector, is_null: BoolArray) -> Vector:
-    cells = zip(values.to_list(), is_null.tolist(), strict=True)
-    return Vector.from_values([None if is_so else value for value, is_so in cells])
 
 
 def _pairs(columns: Sequence[IntArray]) -> list[tuple[int, ...]]:

@@ -34,6 +34,7 @@ from rayft.actors.tools.transfer.refresh.constraint_check import check_constrain
 from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, RefreshRows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import Matcher
+from rayft.actors.tools.transfer.refresh.resolved_keys import ResolvedKeys
 from rayft.actors.tools.transfer.refresh.stored import check_readable, joined_ids, read_pages
 from rayft.actors.tools.transfer.table_import import sources_of
 from rayft.graph.storage.base.distinct import among, common, distinct, without
@@ -50,6 +51,7 @@ class TableComparison:
 
     With ``skips_missing``, a relationship whose end node is missing is skipped instead of being an
     error. With ``keeps_nodes``, a node that is missing from the input only loses its label.
+    ``resolved_keys.py`` explains what ``drops_resolved_keys`` removes.
     """
 
     def __init__(
@@ -60,11 +62,13 @@ class TableComparison:
         *,
         skips_missing: bool,
         keeps_nodes: bool,
+        drops_resolved_keys: bool,
     ) -> None:
         self._database = database
         self._tables = tables
         self._progress = progress
         self._skips_missing = skips_missing
+        self._resolved = ResolvedKeys() if drops_resolved_keys else None
         self._existing = Existing(database)
         self._implied = {(t.mapping.labels[0], label) for t in tables for label in t.added_labels}
         self._nodes = Matcher(
@@ -74,6 +78,7 @@ class TableComparison:
         self._difference = Difference(
             self._nodes.changes, self._relationships.changes, keeps_nodes=keeps_nodes
         )
+        self._linked: dict[tuple[str, int, str], IntArray] = {}
         self._new_keys: dict[NodeIdentity, tuple[dict[str, int], IntArray]] = {}
 
     def run(self, *, tracks_ids: bool) -> Difference:
@@ -166,6 +171,8 @@ class TableComparison:
             for one in mapping.references:
                 for own in mapping.labels[:1] or self._nodes.changes:
                     between[one.type].add((one.label, own) if one.reverse else (own, one.label))
+        if self._resolved:
+            self._write_foreign_keys(self._resolved.removals(self._database))
         self._relationships.settle()
         for name, pairs in between.items():
             stored, changes = self._relationships.stored(name), self._relationships.changes[name]
@@ -194,7 +201,20 @@ class TableComparison:
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
     def _compare_foreign_keys(self, batch: Batch, nodes: IntArray) -> None:
-        for rows in stored_foreign_keys(self._database, batch, nodes):
+        self._write_foreign_keys(stored_foreign_keys(self._database, batch, nodes))
+        if self._resolved and batch.key_values and batch.single:
+            self._resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
+
+    def _linked_nodes(self, kind: str, own_end: int, label: str) -> IntArray:
+        """The stored nodes at ``own_end`` of a relationship whose other end has ``label``."""
+        if (kind, own_end, label) not in self._linked:
+            ends = self._relationships.stored(kind).ends
+            is_meant = among(ends[1 - own_end], self._nodes.stored(label).ids)
+            self._linked[kind, own_end, label] = distinct(ends[own_end][is_meant])
+        return self._linked[kind, own_end, label]
+
+    def _write_foreign_keys(self, writes: Iterable[RefreshRows]) -> None:
+        for rows in writes:
             self._difference.foreign_keys.append(rows)
             self._count_changed(rows.ids)
 

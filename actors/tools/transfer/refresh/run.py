@@ -44,6 +44,7 @@ class RefreshOptions:
     skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
     keep_nodes: bool = False  # a node missing from the input only loses its label
     has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
+    drops_resolved_keys: bool = False  # see ``resolved_keys.py``
 
     def validate(self) -> None:
         """Raise ``FileProblem`` for a value that is out of range."""
@@ -100,9 +101,13 @@ def refresh_tables(
     """
 
     def compare() -> Difference:
-        skips = options.skip_missing_nodes
         comparison = TableComparison(
-            database, tables, progress, skips_missing=skips, keeps_nodes=options.keep_nodes
+            database,
+            tables,
+            progress,
+            skips_missing=options.skip_missing_nodes,
+            keeps_nodes=options.keep_nodes,
+            drops_resolved_keys=options.drops_resolved_keys,
         )
         return comparison.run(tracks_ids=tracks_ids)
 

@@ -334,6 +334,27 @@ def test_skipped_rows_get_their_relationships_when_the_node_arrives(db, source):
     with db.follow(source.address, skip_missing_nodes=True) as follower:
         follower.catch_up()
         assert rows(db, bought) == [[7, 1], [8, 4], [9, 3]]
+    assert dump(db) == fresh_import(source.address)
+
+
+def test_a_shared_key_column_is_a_property_until_all_its_foreign_keys_are_whole(db, source):
+    source.run(
+        "CREATE TABLE teams (org int, id int, PRIMARY KEY (org, id));"
+        "CREATE TABLE sites (LIKE teams INCLUDING ALL);"
+        "CREATE TABLE tasks (id int PRIMARY KEY, org int, team int, site int, FOREIGN KEY "
+        "(org, team) REFERENCES teams, FOREIGN KEY (org, site) REFERENCES sites);"
+        "INSERT INTO teams VALUES (1, 1); INSERT INTO sites VALUES (1, 1);"
+        "INSERT INTO tasks VALUES (1, 1, NULL, NULL), (2, 1, NULL, NULL), (3, 1, 1, 1)"
+    )
+    with db.follow(source.address) as follower:
+        for change in (
+            "UPDATE tasks SET team = 1",
+            "UPDATE tasks SET site = 1 WHERE id = 1",
+            "UPDATE tasks SET site = 1; ALTER TABLE tasks ADD note text",  # causes a refresh
+        ):
+            source.run(change)
+            follower.catch_up()
+            assert dump(db) == fresh_import(source.address), change
 
 
 def test_extracted_nodes_and_inheriting_tables_are_followed(db, source):

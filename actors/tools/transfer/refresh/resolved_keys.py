@@ -1,0 +1,51 @@
+"""Finds the properties that stood in for a foreign key, and whose relationship exists now.
+
+A node stores a foreign key as properties if the key is partly null or finds no node. A fresh import
+of the corrected row has no such properties, so a follower removes them. A node that has had both
+the properties and the relationship keeps both.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import ImportTarget
+from rayft.actors.tools.transfer.entity_batches import Batch, Matching
+from rayft.actors.tools.transfer.refresh.difference import NEW, RefreshRows
+from rayft.actors.tools.transfer.refresh.stored import joined_ids, read_pages
+from rayft.graph.storage.base.distinct import among
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["ResolvedKeys"]
+
+
+class ResolvedKeys:
+    """Gathers all foreign keys of some rows, because several keys may share a column."""
+
+    def __init__(self) -> None:
+        # Both map a property to nodes: those that gain a relationship, and those that lack one.
+        self._resolved: dict[str, list[IntArray]] = defaultdict(list)
+        self._dangling: dict[str, list[IntArray]] = defaultdict(list)
+
+    def add(self, batch: Batch, nodes: IntArray, linked: IntArray) -> None:
+        """Add a foreign key of the rows' ``nodes``.
+
+        ``linked`` has the nodes that had its relationship before, in ascending order.
+        """
+        dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
+        resolved = nodes[~dangles & (nodes < NEW) & ~among(nodes, linked)]
+        for name in batch.key_values:
+            self._resolved[name].append(resolved)
+            self._dangling[name].append(nodes[dangles])
+
+    def removals(self, database: ImportTarget) -> Iterator[RefreshRows]:
+        """Yield the writes that remove the properties. They must follow other writes of them."""
+        for name, resolved in self._resolved.items():
+            nodes = np.setdiff1d(joined_ids(resolved), joined_ids(self._dangling[name]))
+            for some, (stored,) in read_pages(database, nodes, [name], of_nodes=True):
+                if len(ids := nodes[some][~stored.null_mask()]):
+                    nulls, differs = Vector.from_values([None] * len(ids)), ids >= 0
+                    yield RefreshRows((), ids, (), {name: nulls}, {name: differs})
