@@ -84,16 +84,16 @@ def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
 def in_columns(root: IndexReads, write_set: WriteSet, is_restricted: bool) -> WriteSet:
     """Regroup an overlay's write set into a few column operations, if that is worthwhile.
 
-    A write set with new names is left as it is, since its step order decides the catalog's order.
-    So is one of a restricted user that deletes or changes labels, on which privileges depend.
+    The steps up to the last new name stay as they are, since their order decides the catalog's. So
+    do all steps of a restricted user that deletes or changes labels, on which privileges depend.
     """
-    kinds, catalog = _by_kind(write_set.steps), (root.label_names, root.type_names, root.key_names)
-    names = zip(catalog, map(set, names_in(write_set.steps)), strict=True)
-    if is_restricted and kinds.keys() - _CREATIONS_AND_VALUES:
+    if is_restricted and not _CREATIONS_AND_VALUES.issuperset(map(type, write_set.steps)):
         return write_set
-    if any(name not in known.ids for known, some in names for name in some):
-        return write_set
+    count = _steps_until_names_are_known(root, write_set.steps)
+    first, rest = write_set.steps[:count], write_set.steps[count:]
     merged, joined = set(map(id, write_set.merged)), WriteSet(allows_nested=write_set.allows_nested)
+    joined.extend(WriteSet(first, [step for step in first if id(step) in merged]))
+    kinds = _by_kind(rest)
     _drop_short_lived(kinds, merged)
     for kind, grouped in ((NewNode, _node_creations), (NewRelationship, _relationship_creations)):
         joined.steps += grouped([one for one in kinds[kind] if id(one) not in merged], 2)
@@ -102,11 +102,26 @@ def in_columns(root: IndexReads, write_set: WriteSet, is_restricted: bool) -> Wr
     joined.steps += _settings(SetNodeProperty, kinds[NodeValue], 2)
     joined.steps += _settings(SetRelationshipProperty, kinds[RelationshipValue], 2)
     if kinds[LabelAdded] or kinds[LabelRemoved]:
-        joined.steps += _labellings(write_set.steps)
+        joined.steps += _labellings(rest)
     joined.steps += _deletions(DeleteRelationships, kinds[RelationshipDeleted], 2)
     joined.steps += _deletions(DeleteNodes, kinds[NodeDeleted], 2)
-    pays = _UNCHECKED_ROWS_MIN * len(joined.steps) <= len(write_set.steps)
+    pays = _UNCHECKED_ROWS_MIN * (len(joined.steps) - count) <= len(rest)
     return joined if pays else write_set
+
+
+def _steps_until_names_are_known(root: IndexReads, steps: list[Step]) -> int:
+    """The length of the shortest prefix of ``steps`` that has all names which the root lacks."""
+    catalog = root.label_names, root.type_names, root.key_names
+    lacking = [
+        {name for name in set(some) if name not in known.ids}
+        for known, some in zip(catalog, names_in(steps), strict=True)
+    ]
+    count = 0
+    while any(lacking):
+        for names, found in zip(lacking, names_in(steps[count : count + 1]), strict=True):
+            names.difference_update(found)
+        count += 1
+    return count
 
 
 def _drop_short_lived(kinds: dict[type, list[Any]], merged: set[int]) -> None:
