@@ -155,13 +155,33 @@ class FollowMethods:
 
         wait_for_lsn(self._runner, lsn, slot, timeout)
 
-    async def afollow(self, source: str = "", **options: Any) -> Follower:
+    async def afollow(
+        self,
+        source: str = "",
+        *,
+        mapping: str | os.PathLike[str] = "",
+        slot: str = "",
+        max_removed: float = REMOVED_FRACTION_MAX,
+        skip_missing_nodes: bool = False,
+        **options: Any,
+    ) -> Follower:
         """Start a follower as ``follow`` does, without blocking the event loop."""
-        return await self._aside.aside(partial(self.follow, source, **options))
+        options.update(max_removed=max_removed, skip_missing_nodes=skip_missing_nodes)
+        start = partial(self.follow, source, mapping=mapping, slot=slot, **options)
+        return await self._aside.aside(start)
 
-    async def aunfollow(self, source: str = "", **options: Any) -> str:
+    async def aunfollow(
+        self,
+        source: str = "",
+        *,
+        mapping: str | os.PathLike[str] = "",
+        slot: str = "",
+        **login: str,
+    ) -> str:
         """Remove a slot as ``unfollow`` does, without blocking the event loop."""
-        return await self._aside.aside(partial(self.unfollow, source, **options))
+        return await self._aside.aside(
+            partial(self.unfollow, source, mapping=mapping, slot=slot, **login)
+        )
 
     async def await_for_lsn(self, lsn: str, *, slot: str = "", timeout: float = 60.0) -> None:
         """Wait as ``wait_for_lsn`` does, without blocking the event loop."""
