@@ -244,6 +244,7 @@ PROMISES = {
 OTHER_FIELDS = {
     "they choose a way": "workers before_rows before_long_step chunk_rows",
     "they hold or renew other fields": "limits owner version",
+    "they only decide how a very large result is committed": "write_bytes_max may_split",
     "it only allows further values, as test_nested_properties.py shows": "nested_properties",
 }
 LEVELS = needs_no_majority_for_a_local_read, needs_a_majority_for_a_linearizable_read

@@ -45,6 +45,7 @@ WITH_SERVERS = {
     "embeddings",
     "expiry",
     "failover",
+    "follow",
     "groups",
     "handle",
     "idle",

@@ -139,4 +139,6 @@ def test_every_method_that_another_host_calls_passes_the_bridge() -> None:
     of_programs_in_the_same_ray = {"ask"}
     methods = {name for actor in (ServerActor, GatewayActor) for name in vars(actor)}
     public = {name for name in methods if not name.startswith("_")}
-    assert public - METHODS == of_the_own_command | of_programs_in_the_same_ray | {"tick"}
+    of_servers_in_the_same_ray = {"tick", "deliver_bulk"}
+    others = of_the_own_command | of_programs_in_the_same_ray | of_servers_in_the_same_ray
+    assert public - METHODS == others

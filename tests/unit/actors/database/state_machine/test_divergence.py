@@ -297,12 +297,12 @@ def test_a_damaged_image_is_asked_for_again(monkeypatch: pytest.MonkeyPatch) -> 
     send = Server.send
     spoilt: list[int] = []
 
-    def spoil(server: Server, peer: int, data: bytes) -> None:
+    def spoil(server: Server, peer: int, data: bytes, traffic: object) -> None:
         mark = data.find(b"\xd3")
         if mark >= 0 and peer == victim.id and len(data) > 500 and not spoilt:
             spoilt.append(peer)
             data = data[:400] + bytes([data[400] ^ 1]) + data[401:]
-        send(server, peer, data)
+        send(server, peer, data, traffic)
 
     monkeypatch.setattr(Server, "send", spoil)
     victim.start()
