@@ -89,7 +89,8 @@ def verdict(statement, current, releases, *, timed) -> tuple[str, str]:
     for each in outcomes:
         if each.status == "crashed" or (answered and each.status == "failed"):
             return "FAILS", f"{each.detail}; {' and '.join(answered) or 'no release'} answered"
-        expected = next(iter(answered.values()), now).detail
+        # The last release decides, because it may have corrected an answer of the one before.
+        expected = next(reversed(answered.values()), now).detail
         if each.status == "answered" and each.detail != expected:
             return "DIFFERS", f"{each.detail}; before: {expected}"
     if not answered:
