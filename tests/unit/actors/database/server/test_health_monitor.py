@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import pytest
 from little_cluster import LittleCluster
-from structlog.testing import capture_logs
+from structlog.testing import CapturingLogger
 
 from rayft.actors.base import formats
 from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, EraseDeletedData
+from rayft.actors.database.server import health_monitor
 from rayft.actors.database.storage import disk_probe
 from rayft.bolt.packstream import unpack
 
@@ -50,26 +51,24 @@ def _no_disk_hangs():
     Cluster.blocked = {}
 
 
-def test_an_idle_cluster_finds_a_followers_hung_disk():
+def test_an_idle_cluster_finds_a_followers_hung_disk(monkeypatch):
     cluster = Cluster()
     hung, healthy = cluster.followers()
     cluster.hang(hung)
-    with capture_logs() as lines:
-        cluster.pass_time(5)
-        status = cluster.status()
-        assert [server.id for server in status.servers if server.may_be_stopped] == [hung.id]
-        assert f"Server {hung.id} is hung. If a server that is up to date stops" in status.summary
-        refusal = cluster.ask(Administer, f"REMOVE SERVER {healthy.id}").body.decode()
-        assert f"Server {hung.id}: its disk has not completed a write" in refusal
-        healthy.cut = True
-        assert cluster.pass_time(
-            2, lambda: cluster.leader().assembly.health.announcement.is_blocked
-        )
-        healthy.cut = False
-        cluster.heal(hung)
-        cluster.pass_time(1)
+    monkeypatch.setattr(health_monitor, "log", log := CapturingLogger())
+    cluster.pass_time(5)
+    status = cluster.status()
+    assert [server.id for server in status.servers if server.may_be_stopped] == [hung.id]
+    assert f"Server {hung.id} is hung. If a server that is up to date stops" in status.summary
+    refusal = cluster.ask(Administer, f"REMOVE SERVER {healthy.id}").body.decode()
+    assert f"Server {hung.id}: its disk has not completed a write" in refusal
+    healthy.cut = True
+    assert cluster.pass_time(2, lambda: cluster.leader().assembly.health.announcement.is_blocked)
+    healthy.cut = False
+    cluster.heal(hung)
+    cluster.pass_time(1)
     assert not cluster.status().problems
-    events = [line["event"] for line in lines if "cause" in line]
+    events = [call.args[0] for call in log.calls if "cause" in call.kwargs]
     assert events == ["a server is unhealthy", "a server has recovered"]
 
 
