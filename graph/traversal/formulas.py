@@ -11,10 +11,12 @@ the same node and meet at another, only the best one therefore needs to go on.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import numpy as np
+import numpy.typing as npt
 
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.traversal.limits import ARRAY_STEP_WORK, ENTRY_WORK, HeldMemory
 from rayft.graph.traversal.path_sets import UFUNCS, Fold, Formula, MustListError, Numbers, PathSet
 from rayft.graph.traversal.subgraph import NO_IDS, FloatArray, Subgraph
@@ -103,7 +105,7 @@ class _Replay:
         while len(nodes):
             before = exact.take(nodes)
             self._better.at(exact, nodes, values)
-            nodes = np.unique(nodes[(exact.take(nodes) == values) & (before != values)])
+            nodes = distinct(nodes[(exact.take(nodes) == values) & (before != values)])
             if steps == self._searched.steps_max:
                 break
             rows, entries, heads = self._steps(graph, nodes)
@@ -118,7 +120,7 @@ class _Replay:
         Walks from different inputs are merged, so the input of the best one is not known.
         """
         inputs, after = self._searched.inputs, self._formula.after
-        if after is not None and len(np.unique(after.take(self._graph.nodes.take(inputs)))) != 1:
+        if after is not None and not _are_all_equal(after.take(self._graph.nodes.take(inputs))):
             raise MustListError
         return inputs[:1].repeat(count)
 
@@ -204,3 +206,8 @@ def _least_of_each(keys: IntArray, ranks: FloatArray) -> IntArray:
 def _largest(values: FloatArray | None) -> float:
     """The greatest finite magnitude among some values."""
     return 0.0 if values is None else float(np.abs(values[np.isfinite(values)]).max(initial=0.0))
+
+
+def _are_all_equal(values: npt.NDArray[Any]) -> bool:
+    """Whether there is exactly one distinct value. All NaNs count as one."""
+    return len(values) > 0 and bool((values == values[0]).all() or (values != values).all())

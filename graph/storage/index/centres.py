@@ -39,7 +39,7 @@ def choose_centres(sample: Floats) -> Floats:
             if not means:
                 break
             centres = np.vstack([centres, *means])
-        return centres[np.unique(nearest_centres(sample, centres))]
+        return centres[np.flatnonzero(np.bincount(nearest_centres(sample, centres)))]
 
 
 def nearest_centres(vectors: Floats, centres: Floats) -> npt.NDArray[np.uint16]:

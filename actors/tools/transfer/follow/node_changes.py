@@ -22,6 +22,7 @@ from rayft.actors.tools.transfer.refresh.difference import NEW, RefreshChanges, 
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import as_stored
 from rayft.actors.tools.transfer.refresh.stored import StoredEntities, read_pages
+from rayft.graph.storage.base.distinct import common, distinct
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["NodeChanges", "NodeKey", "checked", "compared"]
@@ -75,7 +76,7 @@ class NodeChanges:
         """Add the changes of all node tables. Returns, for each table, the node of each change."""
         found = [self._old_nodes(changes) for changes in tables]
         for changes, ids in zip(tables, found, strict=True):
-            updated = ids[np.intersect1d(changes.old_changes, changes.new_changes)]
+            updated = ids[common(distinct(changes.old_changes), distinct(changes.new_changes))]
             if (updated < 0).any():
                 name = changes.new.table.name
                 raise RefreshNeeded(f"the graph lacks the node of an updated row of {name}")
