@@ -16,7 +16,7 @@ from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import Batch, Matching
 from rayft.actors.tools.transfer.refresh.difference import NEW, RefreshRows
 from rayft.actors.tools.transfer.refresh.stored import joined_ids, read_pages
-from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct, without
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["ResolvedKeys"]
@@ -44,8 +44,7 @@ class ResolvedKeys:
     def removals(self, database: ImportTarget) -> Iterator[RefreshRows]:
         """Yield the writes that remove the properties. They must follow other writes of them."""
         for name, resolved in self._resolved.items():
-            nodes = distinct(joined_ids(resolved))
-            nodes = nodes[~among(nodes, distinct(joined_ids(self._dangling[name])))]
+            nodes = without(distinct(joined_ids(resolved)), joined_ids(self._dangling[name]))
             for some, (stored,) in read_pages(database, nodes, [name], of_nodes=True):
                 if len(ids := nodes[some][~stored.null_mask()]):
                     nulls, differs = Vector.from_values([None] * len(ids)), ids >= 0
