@@ -30,7 +30,7 @@ Array = npt.NDArray[Any]
 
 METRICS = ("DEFAULT", "COSINE", "EUCLIDEAN", "PEARSON", "JACCARD", "OVERLAP")
 # Vectors are processed in blocks of this many coordinates, which fit the processor's cache.
-_BLOCK_CELLS = 1 << 18
+_BLOCK_CELLS = 1 << 18  # drawn: 1..64
 
 
 class Metric(Protocol):

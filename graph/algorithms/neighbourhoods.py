@@ -26,10 +26,10 @@ __all__ = ["METRICS", "similarity", "triangles"]
 
 METRICS = ("JACCARD", "OVERLAP", "COSINE")
 # The maximum number of multiplications in one block. Each may produce a 12-byte matrix entry.
-_BLOCK_PRODUCTS = 1 << 22
+_BLOCK_PRODUCTS = 1 << 22  # drawn: 1..64
 _ENTRY_BYTES = 48
 # The number of neighbour pairs that are tested in one batch.
-_BLOCK_PAIRS = 1 << 20
+_BLOCK_PAIRS = 1 << 20  # drawn: 1..64
 # The hash table that filters pairs has 16 one-byte slots per edge, and at most 2**26 (64 MiB).
 _TABLE_CELLS = 16
 _TABLE_BITS_MAX = 26

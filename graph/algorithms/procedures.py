@@ -37,7 +37,7 @@ __all__ = ["algorithm_procedures"]
 
 _KINDS = {"node": Kind.NODE, "integer": Kind.INT, "float": Kind.FLOAT}
 # The maximum total number of list elements in one chunk of results.
-_CHUNK_ITEMS = 1 << 18
+_CHUNK_ITEMS = 1 << 18  # drawn: 1..16
 
 
 @dataclass(frozen=True, slots=True)

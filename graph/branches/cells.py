@@ -34,7 +34,7 @@ __all__ = ["Check", "changed_cells", "changed_names", "same_values"]
 Check = Callable[[], None]
 
 # The maximum number of values to compare between two heaps, after the blocks that they share.
-_COMPARED_VALUES_MAX = 16_384
+_COMPARED_VALUES_MAX = 16_384  # drawn: 0..16
 
 
 def changed_names(

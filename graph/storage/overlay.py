@@ -34,7 +34,7 @@ from rayft.graph.values import Node, Relationship
 __all__ = ["NeedsRootError", "Overlay"]
 
 # Above this degree, expanding a node whose relationships have changed raises ``NeedsRootError``.
-_REWIRED_DEGREE_MAX = 1_024
+_REWIRED_DEGREE_MAX = 1_024  # drawn: 0..4
 _NO_LABELS: Mapping[str, bool] = {}
 _NO_VALUES: Mapping[str, Any] = {}
 

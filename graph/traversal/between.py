@@ -23,7 +23,7 @@ __all__ = ["PairSearch"]
 
 # A complete search is considered only if the two sides have not met after this many steps. In
 # a shallower graph, a bidirectional search visits far fewer nodes.
-_DEEP_STEPS = 6
+_DEEP_STEPS = 6  # drawn: 1..4
 
 
 class PairSearch:

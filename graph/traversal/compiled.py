@@ -29,7 +29,7 @@ __all__ = [
 
 # SciPy's search has no depth limit, so its result is truncated afterwards. To find the cut, depths
 # are first computed for this number of leading nodes, and for more only if needed.
-_FIRST_NODES = 4_096
+_FIRST_NODES = 4_096  # drawn: 1..16
 
 
 def scipy_breadth_first(

@@ -20,7 +20,7 @@ __all__ = ["NODE_BYTES", "delta_stepping"]
 
 NODE_BYTES = 32
 # If more nodes than this are queued, a round expands only the cheaper half of them.
-_ROUND_NODES_MIN = 768
+_ROUND_NODES_MIN = 768  # drawn: 2..8
 
 
 def delta_stepping(

@@ -14,7 +14,8 @@ __all__ = ["depth_first_trees"]
 
 # The search yields its tree whenever the tree has grown by the factor ``_GROWTH``, or by
 # ``_VISITS_MAX`` nodes.
-_GROWTH, _VISITS_MAX = 4, 1 << 16
+_GROWTH = 4
+_VISITS_MAX = 1 << 16  # drawn: 1..16
 _NODE_BYTES = 600
 
 

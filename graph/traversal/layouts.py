@@ -28,10 +28,10 @@ from rayft.graph.traversal.subgraph import NO_IDS, Subgraph, stable_order
 
 __all__ = ["Layout", "Way", "layout_of", "read_subgraph"]
 
-_PAGE_ROWS = 65_536
+_PAGE_ROWS = 65_536  # drawn: 1..16
 # The maximum number of cached subgraphs for one version of some relationship types. They differ in
 # direction, filter or weights.
-_LAYOUTS_MAX = 16
+_LAYOUTS_MAX = 16  # drawn: 1..4
 
 
 class Way(NamedTuple):

@@ -17,12 +17,12 @@ __all__ = [
 ]
 
 # The fixed cost of one step with arrays, and of one call of SciPy.
-ARRAY_STEP_WORK = 30_000
-SCIPY_CALL_WORK = 70_000
+ARRAY_STEP_WORK = 30_000  # drawn: 1e9..1
+SCIPY_CALL_WORK = 70_000  # drawn: 0..1e9
 # The cost of each relationship that a step follows.
 ENTRY_WORK = 40
 # A search counts as deep from this many levels on. The fixed cost per level then dominates.
-DEEP_LEVELS = 10
+DEEP_LEVELS = 10  # drawn: 2..4
 
 
 class SearchBudget(Protocol):

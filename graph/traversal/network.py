@@ -30,12 +30,12 @@ WeightedSteps = tuple[Sequence[int], Sequence[int], Sequence[float]]
 Upcoming = Callable[[], Sequence[int]]
 
 # A vectorized expansion reads this many relationships per batch, unless one node has more.
-PIECE_ENTRIES_MAX = 1 << 17
+PIECE_ENTRIES_MAX = 1 << 17  # drawn: 1..16
 # A search in plain Python checks the deadline at intervals of this many work units.
 _CHECK_WORK = 200_000
 _NARROW_STEP_WORK = 4_000
 # Importing SciPy takes a third of a second, so a search imports it only after this amount of work.
-_IMPORT_WORK = 8_000_000
+_IMPORT_WORK = 8_000_000  # drawn: 0..16
 
 
 class Network:

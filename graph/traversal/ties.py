@@ -30,9 +30,9 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["ShortestSteps", "all_between", "all_cheapest", "are_tied", "shortest_subgraph"]
 
-_BLOCK_ROWS = 8_192
+_BLOCK_ROWS = 8_192  # drawn: 1..16
 # If the levels average fewer nodes than this, a bidirectional search saves little.
-_THIN = 32
+_THIN = 32  # drawn: 0..4
 
 
 class ShortestSteps:

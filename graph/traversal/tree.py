@@ -18,7 +18,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["ParentLinks", "PathArrays", "SearchTree", "lineage"]
 
 # Up to this number of paths are reconstructed one by one in plain Python, rather than with arrays.
-_FEW_PATHS = 24
+_FEW_PATHS = 24  # drawn: 0..4
 _PLACE_BYTES, _PATH_STEP_BYTES = 32, 48
 
 

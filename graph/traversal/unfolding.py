@@ -34,7 +34,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 __all__ = ["StateGraph", "unfolded"]
 
 # A component whose edges outnumber its nodes by more than this has too many trails to represent.
-_SURPLUS_ENTRIES_MAX = 48
+_SURPLUS_ENTRIES_MAX = 48  # drawn: 8..0
 # The maximum number of edges in a component. Each state has one bit for each of them.
 _COMPONENT_ENTRIES_MAX = 2_048
 # Limits on the transitions between states: those within components (about a second of work), and

@@ -15,8 +15,9 @@ __all__ = ["Matrix", "Walks", "block_rows"]
 
 Matrix = npt.NDArray[np.int64]
 
-_BLOCK_ROWS_MAX = 8_192
-_WAITING_STEPS_MAX, _STEP_BYTES = 1 << 23, 64
+_BLOCK_ROWS_MAX = 8_192  # drawn: 1..16
+_WAITING_STEPS_MAX = 1 << 23  # drawn: 1..256
+_STEP_BYTES = 64
 
 
 def block_rows(budget: SearchBudget, length: int) -> int:

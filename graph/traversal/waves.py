@@ -20,7 +20,8 @@ __all__ = ["propagate_in_waves", "waves_of"]
 
 # One vectorized wave takes as long as ``_WAVE_MOVES_MIN`` moves in plain Python. So waves must
 # average that size, apart from an allowance of ``_SMALL_WAVES`` waves.
-_WAVE_MOVES_MIN, _SMALL_WAVES = 128, 8
+_WAVE_MOVES_MIN = 128  # drawn: 0..4
+_SMALL_WAVES = 8  # drawn: 0..4
 
 
 def waves_of(graph: StateGraph, budget: SearchBudget) -> list[Moves] | None:

@@ -13,7 +13,7 @@ from rayft.graph.values.vector import IntArray, ObjectArray
 __all__ = ["distinct_objects", "pieces", "spans", "stable_order"]
 
 # Below this many rows, sorting key by key is faster than packing the keys.
-_PACKED_ROWS_MIN = 512
+_PACKED_ROWS_MIN = 512  # drawn: 1..16
 
 
 def spans(starts: IntArray, counts: IntArray) -> IntArray:

@@ -27,9 +27,9 @@ __all__ = [
 ]
 
 # Below this many rows, plain strings are faster than dictionary encoding.
-CODED_ROWS_MIN = 512
+CODED_ROWS_MIN = 512  # drawn: 1..16
 # Distinct codes are found with a lookup table if it needs at most this many slots per row.
-_PLACES_PER_ROW = 8
+_PLACES_PER_ROW = 8  # drawn: 0..4
 
 
 class Dictionary:

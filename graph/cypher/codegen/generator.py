@@ -27,7 +27,7 @@ __all__ = ["ENTITIES", "REFERENCES", "Buffer", "Enclosing", "Generator", "Produc
 ENTITIES = (Kind.NODE, Kind.RELATIONSHIP)
 REFERENCES = {Kind.NODE: "NodeRef", Kind.RELATIONSHIP: "RelationshipRef"}
 # A loop with at most this many iterations starts without checking that it fits the step limit.
-_SHORT_LOOP = 32
+_SHORT_LOOP = 32  # drawn: 0..16
 
 
 @dataclass(frozen=True, slots=True)

@@ -46,7 +46,7 @@ __all__ = [
 ]
 
 # Up to this many rows, a Python loop is faster than NumPy (measured: the break-even is near 6).
-_SMALL_ROWS = 4
+_SMALL_ROWS = 4  # drawn: 0..16
 INT_MIN = -(2**63)
 # Products whose float estimate stays below this cannot overflow, whatever the rounding.
 SAFE_PRODUCT = 2.0**62

@@ -32,7 +32,7 @@ __all__ = ["MatchesLabelsNode", "given_names", "rows_by_names"]
 
 
 # The number of names tested between deadline checks, which takes a millisecond or two.
-_NAMES_AT_ONCE = 256
+_NAMES_AT_ONCE = 256  # drawn: 1..4
 # A type number that matches no relationship, not even a deleted one (-1).
 _UNKNOWN = -2
 

@@ -60,11 +60,11 @@ __all__ = [
     "quantify",
 ]
 
-PIECE_ROWS = CHUNK_ROWS
+PIECE_ROWS = CHUNK_ROWS  # drawn: 1..16
 # If the absolute values of some integers add up to less than this, no partial sum overflows.
 _SAFE_SUM = 2.0**62
 # The minimum mean list length at which it is worth detecting rows that share the same list.
-_SHARED_SIZE_MIN = 8
+_SHARED_SIZE_MIN = 8  # drawn: 0..4
 
 
 def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, Vector]:

@@ -29,7 +29,7 @@ __all__ = ["MemberSet", "MembershipNode", "is_member"]
 # Values of these types serve directly as hash keys, without ``semantics.group_key``.
 _OWN_KEYS = frozenset((int, str, NodeRef, RelationshipRef))
 # Up to this many members, comparing a column with each is faster than a lookup.
-_COMPARED_MEMBERS_MAX = 24
+_COMPARED_MEMBERS_MAX = 24  # drawn: 0..4
 
 
 class MemberSet:

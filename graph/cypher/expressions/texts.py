@@ -31,8 +31,8 @@ Operation = Callable[[Vector], Vector]
 
 # An operation caches its results for later chunks. That cache holds at most ``_KEPT_MAX`` results,
 # whose strings have at most ``_KEPT_CHARS_MAX`` characters in total.
-_KEPT_MAX = 32_768
-_KEPT_CHARS_MAX = 1 << 20
+_KEPT_MAX = 32_768  # drawn: 0..16
+_KEPT_CHARS_MAX = 1 << 20  # drawn: 0..64
 # ``_KEPT_BYTES`` is the typical size of one operation's cache. ``_HELD_BYTES_MAX`` limits all
 # caches and code tables of a run. A code table is an array with one entry for each dictionary code.
 _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
@@ -40,10 +40,10 @@ _KEPT_BYTES, _HELD_BYTES_MAX = 2 << 20, 128 << 20
 _PLACES_PER_ROW = 4_096
 # Up to this dictionary size, ``toLower`` and ``toUpper`` convert each distinct string once, instead
 # of returning a lazy view (``in_case``).
-_FEW_TEXTS = 4_096
+_FEW_TEXTS = 4_096  # drawn: 0..16
 # An operation builds no code table until it has seen this many rows, unless the rows far
 # outnumber the column's distinct strings.
-_FIRST_ROWS = 4_096
+_FIRST_ROWS = 4_096  # drawn: 0..16
 
 
 def is_coded(vector: Vector) -> TypeGuard[TextVector]:

@@ -114,7 +114,7 @@ class CountAggregate(Aggregate):
 # ``_Cells`` is a batch of packed temporal values with their group numbers. ``min`` and ``max``
 # buffer at most ``_PIECES_MAX`` batches before they reduce them.
 _Cells = tuple[IntArray, TemporalVector]
-_PIECES_MAX = 256
+_PIECES_MAX = 256  # drawn: 1..4
 
 
 class ExtremeAggregate(Aggregate):

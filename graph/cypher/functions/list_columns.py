@@ -28,7 +28,7 @@ __all__ = ["element_at", "path_field", "ranges", "reversed_lists", "splits", "ta
 # Below this bound, the difference of two integers fits 64 bits.
 _BOUND_MAX = 1 << 61
 # The maximum total length of the strings that are split in one batch.
-_SPLIT_CHARS_MAX = 1 << 21
+_SPLIT_CHARS_MAX = 1 << 21  # drawn: 1..64
 # The memory overhead of each substring.
 _PART_BYTES = 64
 

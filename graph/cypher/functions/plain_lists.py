@@ -27,7 +27,7 @@ __all__ = ["DISTINCT", "GREATEST", "LEAST", "NUMBERS", "SORTED", "PlainLists"]
 NUMBERS = (Kind.INT, Kind.FLOAT)
 _ORDERED = (*NUMBERS, Kind.STRING)
 # The maximum number of elements that are converted to objects in one batch.
-_PIECE_ELEMENTS = CHUNK_ROWS
+_PIECE_ELEMENTS = CHUNK_ROWS  # drawn: 1..16
 # The memory of one result element while the batches are concatenated.
 _ELEMENT_BYTES = 16
 

@@ -67,7 +67,7 @@ b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
 FloatArray = npt.NDArray[np.float64]
 Measure = Callable[[FloatArray, FloatArray], FloatArray]
 # The matrix elements per batch. A batch fits the CPU cache, since a metric reads it repeatedly.
-_MATRIX_NUMBERS = 65_536
+_MATRIX_NUMBERS = 65_536  # drawn: 1..64
 
 
 def _cosine(a: FloatArray, b: FloatArray) -> FloatArray:

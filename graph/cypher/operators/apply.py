@@ -38,12 +38,13 @@ __all__ = [
 ]
 
 # The maximum number of rows buffered for sorting. A chunk that produces more is split.
-_ORDERED_ROWS_MAX = 65_536
+_ORDERED_ROWS_MAX = 65_536  # drawn: 1..16
 # The buffer may be ``_ROOMY_FACTOR`` times larger if there is no LIMIT above, and while it takes at
 # most 1 / ``_MEMORY_SHARE`` of the remaining memory.
-_ROOMY_FACTOR, _MEMORY_SHARE = 16, 16
+_ROOMY_FACTOR = 16  # drawn: 1..4
+_MEMORY_SHARE = 16
 # Skipping fewer rows than this is faster than restarting the inner plan.
-_RESTART_ROWS = 128
+_RESTART_ROWS = 128  # drawn: 1..16
 
 
 def _inner(execution: Execution, inner: Operator, row: str, chunk: Chunk) -> Iterator[Chunk]:

@@ -57,7 +57,7 @@ __all__ = [
 
 _TAKEN: dict[str, type] = {TEXT: str, POINT: Point}
 # Below a LIMIT, keys are read one by one, in pages, if they average more entities than this.
-_PAGED_ROWS = 64
+_PAGED_ROWS = 64  # drawn: 0..16
 
 
 class IndexTarget:

@@ -41,11 +41,12 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 __all__ = ["MemoShape", "MemoizeOperator"]
 
 # The cache is bypassed until this many input rows have arrived.
-_ROWS_MIN = 16
+_ROWS_MIN = 16  # drawn: 0..16
 # Caching starts at this ratio of input rows to distinct keys.
-_REPEATS_MIN = 1.25
+_REPEATS_MIN = 1.25  # drawn: 1..2
 # A memo uses at most 1 / ``_MEMORY_SHARE`` of the remaining memory, and at most ``_BYTES_MAX``.
-_MEMORY_SHARE, _BYTES_MAX = 8, 64 << 20
+_MEMORY_SHARE = 8
+_BYTES_MAX = 64 << 20  # drawn: 1e6..100
 _KEY_BYTES = 80
 
 

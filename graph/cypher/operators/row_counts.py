@@ -11,9 +11,9 @@ from rayft.graph.cypher.syntax import Expression
 __all__ = ["COUNTED_ROWS_MIN", "PredicateCount", "PredicateEstimate", "predicate_counts"]
 
 # Smaller chunks are not counted, so that small statements pay nothing.
-COUNTED_ROWS_MIN = 128
+COUNTED_ROWS_MIN = 128  # drawn: 1..16
 # An estimate that is right within this factor needs no correction.
-_CLOSE_RATIO = 8
+_CLOSE_RATIO = 8  # drawn: 1..4
 
 
 @dataclass(slots=True)

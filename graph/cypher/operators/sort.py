@@ -38,7 +38,7 @@ __all__ = ["LimitOperator", "SortOperator", "TopOperator"]
 
 # ``TopOperator`` sorts its buffer and drops the surplus rows once the buffer exceeds both this size
 # and twice the number of wanted rows.
-_TOP_ROWS_HELD = 512
+_TOP_ROWS_HELD = 512  # drawn: 0..16
 
 
 class SortOperator(Operator):

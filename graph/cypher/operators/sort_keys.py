@@ -32,7 +32,7 @@ __all__ = ["SortItems", "permutation", "sorting_bytes"]
 SortItems = tuple[tuple[str, bool], ...]
 Keys = list[npt.NDArray[Any]]
 # The maximum number of key vectors for sorting lists position by position.
-_LIST_KEYS_MAX = 32
+_LIST_KEYS_MAX = 32  # drawn: 0..8
 # The memory of one list or map element within a sort key, where it is a pair in a tuple.
 _KEY_BYTES = 64
 # Sort memory per row: for each NumPy key, and for ranking strings or other objects first.

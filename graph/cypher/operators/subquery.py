@@ -37,7 +37,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 __all__ = ["ApplyOperator", "ApplyShape", "RowOrderOperator"]
 
 # The maximum number of cached rows of an uncorrelated subquery. With more, it is run again.
-_HELD_ROWS_MAX = 65_536
+_HELD_ROWS_MAX = 65_536  # drawn: 0..16
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,9 @@ from rayft.graph.cypher.plan.walk import steps_of
 __all__ = ["has_many_paths"]
 
 # Below this many paths per node, as in a tree, listing them is as fast as counting them.
-_PATHS_MIN = 16
+_PATHS_MIN = 16  # drawn: 0..4
 # Below this total number of matches, the fixed cost of counting each length does not pay.
-_ROWS_MIN = 6_000
+_ROWS_MIN = 6_000  # drawn: 0..16
 
 
 def has_many_paths(listing: p.Plan, runs: float) -> bool:

@@ -20,10 +20,10 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Sample"]
 
-_NODES_MAX = 1_024
-_RELATIONSHIPS_MAX = 16_384
+_NODES_MAX = 1_024  # drawn: 4..16
+_RELATIONSHIPS_MAX = 16_384  # drawn: 4..16
 # The minimum number of sampled end nodes from which labels and degrees are estimated.
-_ENDS_MIN = 64
+_ENDS_MIN = 64  # drawn: 1..16
 _ENDS_MAX = 2_048  # the approximate number of ends kept in a sample
 _ARRIVALS_MAX = 256
 # The sample size for a property, and for a property that may have large values.
@@ -42,7 +42,9 @@ _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 # Samples are cached only for graphs with at least ``_KEPT_RELATIONSHIPS_MIN`` relationships. The
 # other two constants limit the cached arrays and numbers. A cache that exceeds one is discarded.
-_KEPT_RELATIONSHIPS_MIN, _KEPT_ARRAYS_MAX, _KEPT_NUMBERS_MAX = 10_000, 128, 4_096
+_KEPT_RELATIONSHIPS_MIN = 10_000  # drawn: 0..16
+_KEPT_ARRAYS_MAX = 128
+_KEPT_NUMBERS_MAX = 4_096
 # The cache is also discarded when an underlying count changes by more than 1 / _DRIFT_PARTS.
 _DRIFT_PARTS = 128
 # Values count as common if they occur this many times in a sample, on average.

@@ -36,7 +36,8 @@ from rayft.graph.values.vector import Kind
 __all__ = ["eager_aggregates"]
 
 # The minimum fan-out of a branch (output rows per input row), and its minimum input rows.
-_FAN_OUT_MIN, _ROWS_MIN = 16, 16
+_FAN_OUT_MIN = 16  # drawn: 0..4
+_ROWS_MIN = 16  # drawn: 0..4
 
 
 def eager_aggregates(plan: p.Plan) -> p.Plan:

@@ -39,7 +39,7 @@ from rayft.graph.cypher.syntax.variables import descendants, free_variables, rew
 __all__ = ["late_paths"]
 
 # The maximum number of path parts over which a ``reduce`` is split. Each part nests it deeper.
-_PARTS_MAX = 8
+_PARTS_MAX = 8  # drawn: 1..4
 _Step = p.Filter | p.Extend | p.Project | p.Aggregation | p.SemiApply
 
 

@@ -34,8 +34,8 @@ from rayft.graph.limits import PLAN_DEPTH_MAX, PLAN_STEPS_MAX
 
 __all__ = ["in_stages"]
 
-_UNCUT_DEPTH_MAX = 120
-_STAGE_STEPS = 32
+_UNCUT_DEPTH_MAX = 120  # drawn: 0..16
+_STAGE_STEPS = 32  # drawn: 3..8
 _SYNTAX_ERROR = "Neo.ClientError.Statement.SyntaxError"
 
 

@@ -54,7 +54,7 @@ from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Paramet
 
 __all__ = ["limit_early", "rows_wanted", "top", "top_below_joins"]
 # With fewer rows than this, joining them all is faster than sorting twice.
-_ROWS_MIN = 32
+_ROWS_MIN = 32  # drawn: 0..16
 
 
 def top(plan: p.Plan) -> p.Plan:

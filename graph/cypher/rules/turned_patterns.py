@@ -28,7 +28,7 @@ from rayft.graph.cypher.syntax.variables import Names, free_variables
 __all__ = ["as_expansion", "beginning_at", "node_scan", "turned"]
 
 # The minimum estimated number of matches per scanned entity, for a pattern to be reordered.
-_MATCHES_MIN = 0.125
+_MATCHES_MIN = 0.125  # drawn: 0..1
 _HOPS_MAX = 3
 
 _Expansion = p.Expand | p.VariableExpand

@@ -23,7 +23,7 @@ __all__ = ["GROUPING"]
 GROUPING = Namespace()
 Map = Mapping[str, Any]
 _ALL: Final = "*"
-_PAGE: Final = 4_096
+_PAGE: Final = 4_096  # drawn: 1..16
 # The estimated size of one member's dictionary of properties.
 _MEMBER_BYTES: Final = 300
 _STEP_BYTES: Final = 150

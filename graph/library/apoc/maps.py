@@ -28,7 +28,7 @@ __all__ = ["MAPS"]
 MAPS = Namespace()
 Map = Mapping[str, Any]
 List = Sequence[Any]
-_PAGE = 4_096
+_PAGE = 4_096  # drawn: 1..16
 
 
 def _from_pairs(pairs: Iterable[Any]) -> dict[str, Any]:

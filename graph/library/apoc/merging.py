@@ -31,7 +31,7 @@ __all__ = ["MERGING"]
 
 MERGING = Namespace()
 Map = Mapping[str, Any]
-_PAGE = 8_192
+_PAGE = 8_192  # drawn: 1..16
 _ENTRY_BYTES = 200
 _SEMANTIC = "Neo.ClientError.Statement.SemanticError"
 

@@ -21,7 +21,7 @@ __all__ = ["REFACTORING", "MergeOptions", "attached_links"]
 
 REFACTORING = Namespace()
 Map = Mapping[str, Any]
-_PAGE = 4_096
+_PAGE = 4_096  # drawn: 1..16
 
 
 # ----------------------------------------------------------------------------- merging properties

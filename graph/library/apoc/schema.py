@@ -33,7 +33,7 @@ __all__ = ["SCHEMA"]
 SCHEMA = Namespace()
 Wanted = Mapping[str, Any] | None
 _TYPES = {TEXT: "TEXT", POINT: "POINT"}
-_PAGE = 4_096
+_PAGE = 4_096  # drawn: 1..16
 
 
 @SCHEMA.procedure(

@@ -52,7 +52,7 @@ FIND_NODES: Final = "rayft.import.find"
 _NO_NODE: Final = -1
 SEVERAL: Final = -2
 # The number of keys that are looked up between two checks of the deadline.
-_FOUND_ROWS: Final = 65_536
+_FOUND_ROWS: Final = 65_536  # drawn: 1..16
 
 _CREATIONS: Final = (CreateNodes, CreateRelationships, NewNode, NewRelationship)
 _UPDATES: Final = (SetNodeProperty, AddLabel, SetRelationshipProperty, DeleteRelationships)

@@ -15,7 +15,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 __all__ = ["dump_database"]
 
 # The number of nodes or relationships that are read at a time.
-_PAGE: Final = 256
+_PAGE: Final = 256  # drawn: 1..16
 
 
 def dump_database(call: Call, schema: list[str]) -> Iterator[Chunk]:

@@ -44,7 +44,7 @@ __all__ = [
 ]
 
 # The number of a procedure's rows in one chunk.
-_ROWS = 1_000
+_ROWS = 1_000  # drawn: 1..16
 # Limits the nesting of a value, which may be cyclic.
 _DEPTH_MAX = 100
 _PLAIN = (

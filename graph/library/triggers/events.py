@@ -79,7 +79,7 @@ _KINDS_OF_STEPS: Final[dict[type, Kind]] = {
 # variable such as ``createdVertices``.
 _EVENT_BYTES: Final = 256
 # The number of entities that are read between two checks of the budget.
-_PAGE: Final = 1_024
+_PAGE: Final = 1_024  # drawn: 1..16
 # Imports and writes of Ray datasets record their progress in nodes (notes) that fire no triggers.
 # This maps the label of a note to its required and its optional property keys.
 _NOTE_KEYS: Final[dict[tuple[str, ...], tuple[set[str], set[str]]]] = {

@@ -38,13 +38,13 @@ __all__ = ["ALL_NODES", "AdjacencyGroup", "node_bits"]
 
 Entry = tuple[int, int, int]
 
-_LATEST_MAX = 24
-_TAIL_MAX = 1_024
+_LATEST_MAX = 24  # drawn: 2..4
+_TAIL_MAX = 1_024  # drawn: 4..32
 # A run is merged with the newer entries if the ratio of its size to theirs is at most this.
-_MERGE_RATIO = 3
-_DEAD_SPARE = 256
+_MERGE_RATIO = 3  # drawn: 1..8
+_DEAD_SPARE = 256  # drawn: 0..4
 # A node's list, merged from several runs, is cached only if it is longer than this.
-_JOINED_MIN = 256
+_JOINED_MIN = 256  # drawn: 0..4
 ALL_NODES = (1 << CHUNK_IDS) - 1
 
 

@@ -13,7 +13,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["patched"]
 
 # Up to this many columns, searching for each is faster than building a lookup table.
-_SEARCHED_MAX = 8
+_SEARCHED_MAX = 8  # drawn: 0..2
 
 
 def patched(

@@ -30,10 +30,12 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["Topology"]
 
 # The maximum number of matrices per topology. Each write visits them all.
-_MATRICES_MAX = 32
+_MATRICES_MAX = 32  # drawn: 1..4
 # Expanding one relationship takes as long as adding ``_ENTERED`` relationships to a new matrix,
 # scanning ``_PASSED`` cells of the relationship table, or copying ``_PATCHED`` entries for a patch.
-_ENTERED, _PASSED, _PATCHED = 8, 256, 32
+_ENTERED = 8  # drawn: 1_000..1
+_PASSED = 256
+_PATCHED = 32
 
 
 class Topology:

@@ -20,7 +20,7 @@ __all__ = ["among", "common", "disjoint", "distinct", "last_places", "numbered",
 
 Integers = TypeVar("Integers", bound=np.signedinteger[Any])
 # The number of lookup table cells that can be filled and scanned in the time of sorting one id.
-_CELLS_PER_ID = 16
+_CELLS_PER_ID = 16  # drawn: 0..4
 
 
 def distinct(ids: npt.NDArray[Integers]) -> npt.NDArray[Integers]:

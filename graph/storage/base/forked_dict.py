@@ -16,7 +16,7 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 # The maximum number of keys that a fork copies. Copying them takes about a microsecond.
-COPIED_MAX = 128
+COPIED_MAX = 128  # drawn: 1..4
 
 
 def forked(mapping: MutableMapping[K, V]) -> MutableMapping[K, V]:

@@ -19,10 +19,10 @@ V = TypeVar("V")
 
 # Two thirds of 2^20. With more keys, a dictionary would be resized beyond a million slots, which
 # takes about 15 ms.
-LAYER_KEYS_MAX = 699_050
+LAYER_KEYS_MAX = 699_050  # drawn: 5..16
 # The batch size of bulk operations. It is small because a request passes through about ten threads,
 # and each of them may have to wait for one batch to release the interpreter lock.
-SLICE_KEYS = 16_384
+SLICE_KEYS = 16_384  # drawn: 2..5
 
 
 class Layers(Generic[K, V]):

@@ -16,8 +16,8 @@ __all__ = ["PartMap", "forked_parts"]
 T = TypeVar("T")
 
 # Up to this many parts, a plain dictionary is used, which is faster to read.
-_COPIED_MAX = 512
-_PAGE_BITS = 5
+_COPIED_MAX = 512  # drawn: 0..4
+_PAGE_BITS = 5  # drawn: 1..3
 _NO_PAGE: dict[int, Any] = {}
 
 

@@ -37,7 +37,7 @@ __all__ = ["CREATED", "DELETED", "UPDATED", "LoggedTransaction"]
 CREATED, UPDATED, DELETED = "c", "u", "d"
 
 # The batch size, in entities, for building events.
-_PAGE = 256
+_PAGE = 256  # drawn: 1..16
 _OF_NODES = (CreateNodes, SetNodeProperty, AddLabel, RemoveLabel, DeleteNodes)
 _OF_RELATIONSHIPS = (CreateRelationships, SetRelationshipProperty, DeleteRelationships)
 

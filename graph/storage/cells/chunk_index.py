@@ -11,13 +11,13 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["CHUNK_BITS", "CHUNK_IDS", "CHUNK_MASK", "ChunkIndex"]
 
-CHUNK_BITS = 12
+CHUNK_BITS = 12  # drawn: 3..6
 CHUNK_IDS = 1 << CHUNK_BITS
 CHUNK_MASK = CHUNK_IDS - 1
 
 # Missing chunks also get rows as long as the table then has at most
 # ``sparseness_max * len(numbers) + _SPARE_CHUNKS`` rows.
-_SPARE_CHUNKS = 64
+_SPARE_CHUNKS = 64  # drawn: 0..4
 
 
 class ChunkIndex:

@@ -82,21 +82,21 @@ __all__ = [
 
 # A flat array also covers the gaps between chunks while it spans at most ``_FLAT_SPARSENESS_MAX``
 # times the chunks that exist, plus a fixed allowance.
-_FLAT_SPARSENESS_MAX = 8
-_FLAT_SPARE_CHUNKS = 64
+_FLAT_SPARSENESS_MAX = 8  # drawn: 1..4
+_FLAT_SPARE_CHUNKS = 64  # drawn: 0..4
 _DENSE_PART = 0.8
 # The maximum number of edits per chunk. The first write to a chunk after each fork copies them.
-_EDITS_MAX = 48
+_EDITS_MAX = 48  # drawn: 3..8
 # The maximum number of cells in a stored patch. A loaded patch becomes the edits of its chunk, so
 # this must stay below ``_EDITS_MAX`` to leave room for new edits.
-PATCH_CELLS_MAX = 32
+PATCH_CELLS_MAX = 32  # drawn: 1..2
 # The maximum number of ids to handle one by one. No deadline is checked during that loop.
-_SCATTERED_MAX = 2_048
+_SCATTERED_MAX = 2_048  # drawn: 0..16
 # The number of single reads that take as long as one gather from a chunk.
-_READS_PER_PIECE = 8
+_READS_PER_PIECE = 8  # drawn: 1..4
 # Building a page table copies each chunk that is in memory rather than in a block. Copying one
 # chunk costs as much as this many gathers from a chunk.
-_PIECES_PER_COPY = 16
+_PIECES_PER_COPY = 16  # drawn: 0..4
 
 Arrays = tuple[npt.NDArray[Any], ...]
 Layout = tuple[tuple[Any, Any], ...]
@@ -229,10 +229,11 @@ def worth_reading(unread: int, total: int) -> bool:
 
 _FIRST_ROW = slice(0, 1)
 # Below this many ids, gathering is faster than checking whether they lie close together.
-_NEAR_MIN = 64
+_NEAR_MIN = 64  # drawn: 2..16
 # The number of cells that can be copied in the time of one page table lookup. The first value is
 # for columns, and the second for bitmaps.
-_SPAN_PER_ID, _BITMAP_SPAN_PER_ID = 8, 32
+_SPAN_PER_ID = 8  # drawn: 1..4
+_BITMAP_SPAN_PER_ID = 32  # drawn: 1..4
 _ALL_FIELDS = slice(None)
 
 

@@ -26,10 +26,10 @@ __all__ = ["BLOCK_ENTRIES", "Entries", "HashRun", "StoredCodes", "entries_of"]
 
 Entries = npt.NDArray[np.uint64]
 
-BLOCK_ENTRIES = 65_536
+BLOCK_ENTRIES = 65_536  # drawn: 2..16
 _NUMBER_MASK = 2**32 - 1
 # Up to this many strings, single lookups are faster than a batch.
-_FEW_STRINGS = 16
+_FEW_STRINGS = 16  # drawn: 0..4
 
 
 def _hash(text: str) -> int:

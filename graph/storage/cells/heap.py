@@ -39,14 +39,14 @@ __all__ = ["Heap", "HeapBlocks", "ObjectArray", "value_bytes"]
 # The overhead of a value in a heap, in bytes: its object and its dictionary entry.
 _ENTRY_BYTES = 150
 # Values above this size count as large. A batch of rows with smaller values takes at most 64 MiB.
-_LARGE_BYTES = 8 * 1024
+_LARGE_BYTES = 8 * 1024  # drawn: 1..256
 # The number of floats to pack at a time, so that each slice of a matrix fits the CPU cache.
-_PACKED_AT_ONCE = 65_536
+_PACKED_AT_ONCE = 65_536  # drawn: 1..64
 # The interpreter lock is given up between slices of this many objects when a heap grows.
-_COPY_SLICE = 65_536
+_COPY_SLICE = 65_536  # drawn: 1..16
 # ``adopt`` must reinsert the values added since the blocks were written. It gives up if their count
 # exceeds both this limit (about 50 ms for strings) and a quarter of the values it would free.
-_ENTERED_ANEW_MAX = 100_000
+_ENTERED_ANEW_MAX = 100_000  # drawn: 0..16
 
 ObjectArray = npt.NDArray[Any]
 

@@ -25,10 +25,10 @@ __all__ = ["heap_matrix", "row_checksums"]
 
 _FIRST, _TYPECODE = attrgetter("first"), attrgetter("typecode")
 # The objects of one batch stay in the processor's cache while they are checked and copied.
-_JOINED_ROWS = 512
+_JOINED_ROWS = 512  # drawn: 1..16
 # A heap with more pages (of about 1 MiB) may not fit the page cache, so scattered lists are never
 # read through its mapping. Each page fault would read far ahead, and hold the interpreter lock.
-_MAPPED_PAGES_MAX = 256
+_MAPPED_PAGES_MAX = 256  # drawn: 0..4
 
 
 def row_checksums(matrix: Array) -> IntArray:

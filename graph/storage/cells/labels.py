@@ -19,9 +19,9 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 __all__ = ["Labels", "PackedMembers", "SparseMembers"]
 
 # This many labels, the first in the catalog, always use bitmaps. Each takes one byte per node.
-_ALWAYS_DENSE = 16
+_ALWAYS_DENSE = 16  # drawn: 0..2
 # The number of labels that fit into an integer bit mask.
-_LABEL_BITS = 62
+_LABEL_BITS = 62  # drawn: 1..4
 
 _NO_MEMBERS = Bitmap(Epoch())  # no root has its epoch, so it is never written to
 

@@ -31,9 +31,9 @@ __all__ = ["NO_PACKS", "NO_SLOT", "Pack", "Packing"]
 # slot.
 NO_SLOT = -1
 # Up to this many ids are translated faster without NumPy.
-_FEW_IDS = 16
+_FEW_IDS = 16  # drawn: 0..4
 # The fixed cost of searching one pack, expressed as a number of id lookups.
-_IDS_PER_PACK = 128
+_IDS_PER_PACK = 128  # drawn: 1..16
 # The maximum size of the hash table per id, in bytes.
 _HASHED_BYTES = 48
 

@@ -32,11 +32,11 @@ _Window = list[tuple[Array, dict[int, int]]]
 
 # A table indexed by the low bits of an id quickly rules out ids that were not edited. It has at
 # least this many slots per edited id.
-_FILTER_PLACES = 32
+_FILTER_PLACES = 32  # drawn: 1..4
 # Above this number, in-memory chunks are copied into one window if memory allows.
-_LOOSE_CHUNKS_MAX = 4
+_LOOSE_CHUNKS_MAX = 4  # drawn: 0..2
 # The ``sparseness_max`` of page tables. It is high because a missing chunk costs only a few bytes.
-PAGES_SPARSENESS_MAX = 256
+PAGES_SPARSENESS_MAX = 256  # drawn: 1..4
 
 
 @cache

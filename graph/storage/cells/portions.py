@@ -16,7 +16,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["PORTION_BYTES", "peeked", "portions", "sizes_of"]
 
 # A portion ends with the value that makes it larger than this.
-PORTION_BYTES = 2 * 1024 * 1024
+PORTION_BYTES = 2 * 1024 * 1024  # drawn: 16..2_000
 
 _FIRST = attrgetter("first")
 

@@ -50,21 +50,21 @@ __all__ = [
 
 ObjectArray = npt.NDArray[Any]
 
-PAGE_VALUES_MAX = 4_096
+PAGE_VALUES_MAX = 4_096  # drawn: 2..16
 # A page ends with the value that makes it larger than this.
-_PAGE_BYTES = 1024 * 1024
+_PAGE_BYTES = 1024 * 1024  # drawn: 16..2_000
 # A page counts as hot once this many of its values have been read singly.
-_PEEKS_MAX = 256
+_PEEKS_MAX = 256  # drawn: 1..4
 _STRING, _ENCODED, _FLOATS_32, _FLOATS_64 = range(4)
 _TYPECODES = {_FLOATS_32: "f", _FLOATS_64: "d"}
 # The number of strings that can be decoded in a batch in the time of decoding one separately.
-_STRINGS_PER_SINGLE = 8
+_STRINGS_PER_SINGLE = 8  # drawn: 1..64
 # Up to this many values, fetching one by one is faster.
-_FEW_VALUES = 64
+_FEW_VALUES = 64  # drawn: 0..4
 # The maximum number of array slots that a heap's cache allocates per decoded value.
-_PLACES_PER_DECODED = 64
+_PLACES_PER_DECODED = 64  # drawn: 1..16
 # The cache allocates slots for a *stretch* of ``2 ** _STRETCH_BITS`` consecutive values at a time.
-_STRETCH_BITS = 8
+_STRETCH_BITS = 8  # drawn: 1..3
 _NO_PLACE = 2**62
 # Sizes in bytes: a dictionary entry, a string without its characters, and an object like a date.
 _ITEM_BYTES = 90

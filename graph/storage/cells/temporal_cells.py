@@ -52,8 +52,8 @@ __all__ = ["add_temporals", "decoded_cells", "encoded_cells", "known_records", "
 Bytes = npt.NDArray[np.uint8]
 
 # Below these numbers of values, in total or per page, handling them as objects is faster.
-_VALUES_MIN = 32
-_VALUES_PER_PAGE_MIN = 8
+_VALUES_MIN = 32  # drawn: 1..16
+_VALUES_PER_PAGE_MIN = 8  # drawn: 1..4
 # The maximum size of an encoded value. It fits a date-time with the longest zone name.
 _RECORD_BYTES = 52
 _NULL = 0  # null is encoded as this single byte

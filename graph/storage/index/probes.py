@@ -31,7 +31,7 @@ __all__ = ["Probes", "probes_of", "probes_of_numbers"]
 
 # A lookup of numeric keys converts the index entries in their range to integers, and searches
 # those. With more entries per key than this, searching the raw bytes is faster.
-_ENTRIES_A_PROBE_MAX = 128
+_ENTRIES_A_PROBE_MAX = 128  # drawn: 0..16
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 

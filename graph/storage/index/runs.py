@@ -54,11 +54,11 @@ _BLOCK_ENTRIES = 1 << _BLOCK_BITS
 # that size, each doubling of the length is another class.
 _NARROW_BITS = 6
 # A ``Liveness`` page has ``2 ** _PAGE_BITS`` marks. A removal copies one page and the page list.
-_PAGE_BITS = 12
+_PAGE_BITS = 12  # drawn: 2..4
 # The number of liveness marks that can be copied in the time of looking up one.
-_MARK_COST = 2_048
+_MARK_COST = 2_048  # drawn: 1..16
 # The batch size, in entries, for comparing adjacent entries to find duplicate keys.
-_COMPARED_ENTRIES = 65_536
+_COMPARED_ENTRIES = 65_536  # drawn: 2..16
 
 
 def entry_of(key: bytes, owner: int) -> bytes:

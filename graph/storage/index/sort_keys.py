@@ -76,7 +76,7 @@ _TEMPORAL_BYTES = {
 }
 _NEVER_STORED = (semantics.NULL, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
 # Below this many rows, encoding values one by one is faster.
-_VECTOR_ROWS_MIN = 32
+_VECTOR_ROWS_MIN = 32  # drawn: 1..16
 
 
 def sort_key(value: Any) -> bytes:

@@ -40,14 +40,14 @@ from rayft.graph.values.vector import IntArray, Vector
 __all__ = ["NO_ENTRIES", "SortedEntries"]
 
 # The maximum number of recent entries. Each single-entry write copies their list.
-_RECENT_MAX = 256
+_RECENT_MAX = 256  # drawn: 2..16
 # A batch of keys above this size in bytes becomes a run, since recent entries stay in memory.
-_RECENT_BYTES_MAX = 2**20
-_SIZE_RATIO = 8
+_RECENT_BYTES_MAX = 2**20  # drawn: 16..2_000
+_SIZE_RATIO = 8  # drawn: 2..4
 # Up to this many entries, handling them one by one is faster than using arrays.
-_FEW_ENTRIES = 32
+_FEW_ENTRIES = 32  # drawn: 1..4
 # The sample size for estimating the number of distinct keys.
-_SAMPLE_ENTRIES = 64
+_SAMPLE_ENTRIES = 64  # drawn: 2..16
 
 Part = tuple[IndexRun, Liveness | None]
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)

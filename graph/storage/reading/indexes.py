@@ -47,7 +47,7 @@ __all__ = ["IndexReads"]
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # From this many probes on, building their keys column by column is faster.
-_VECTOR_ROWS_MIN = 64
+_VECTOR_ROWS_MIN = 64  # drawn: 1..16
 
 
 class IndexReads(Reads):

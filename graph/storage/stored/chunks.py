@@ -47,7 +47,7 @@ __all__ = ["adopt_chunks", "open_chunks", "purge_chunks", "write_chunks"]
 
 # The maximum patch size, in cells, of a one-chunk array that has no block yet. Such an array is
 # small enough to stay in memory.
-_LONE_CELLS_MAX = CHUNK_IDS // 2
+_LONE_CELLS_MAX = CHUNK_IDS // 2  # drawn: 2..4
 
 
 def write_chunks(piece: Chunked, sink: Sink, top: DirectoryWriter) -> Steps[None]:

@@ -61,7 +61,7 @@ __all__ = [
 ]
 
 # A run is merged with the later ones if the ratio of its size to theirs is at most this.
-_MERGE_RATIO = 16
+_MERGE_RATIO = 16  # drawn: 1..4
 # The minimum size of a run whose offsets are stored. Shorter runs compute them when they are read.
 _WITH_OFFSETS_MIN = 1_025
 _RUN_HEAD = struct.Struct("<iBBxx")

@@ -37,13 +37,13 @@ from rayft.graph.values.vector import BoolArray
 __all__ = ["adopt_heap", "open_heap", "purged_heap", "write_heap"]
 
 # If the last page is smaller than this, it is rewritten together with the new values.
-_PAGE_BYTES_MIN = 32 * 1024
+_PAGE_BYTES_MIN = 32 * 1024  # drawn: 0..64
 # The maximum count and bytes of the values at the end of a heap that no run of hashes covers. The
 # first lookup decodes them.
-_UNHASHED_MAX = 4_096
+_UNHASHED_MAX = 4_096  # drawn: 1..16
 _UNHASHED_BYTES_MAX = 2 * 1024 * 1024
-_SIZE_RATIO = 8
-_HASHED_PER_STEP = 16_384
+_SIZE_RATIO = 8  # drawn: 2..4
+_HASHED_PER_STEP = 16_384  # drawn: 1..16
 
 
 def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:

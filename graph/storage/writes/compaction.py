@@ -27,7 +27,7 @@ __all__ = ["adopt_pieces", "compact", "is_mostly_garbage", "takes_long"]
 GARBAGE_PART = 0.25
 STALE_PART = 0.5
 # The number of values above which a heap is large. Compacting this number takes about 25 ms.
-LARGE_HEAP_VALUES = 100_000
+LARGE_HEAP_VALUES = 100_000  # drawn: 0..16
 _SHARED_HEAP_BYTES_MIN = 2**20
 
 _Piece = TypeVar("_Piece", bound=Chunked | Topology)

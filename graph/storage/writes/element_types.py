@@ -28,7 +28,7 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["check_compatible", "check_stored_data"]
 
-_SCAN_ROWS: Final = 16_384
+_SCAN_ROWS: Final = 16_384  # drawn: 1..16
 
 
 def check_compatible(schema: Schema, new: ConstraintInfo) -> None:

@@ -32,10 +32,10 @@ from rayft.graph.values.vector import Kind, Vector
 __all__ = ["ManyKeys", "set_many_keys", "with_many_keys"]
 
 # Below ``_KEYS_MIN`` keys, or above ``_ROWS_MAX`` rows in a step, separate writes are faster.
-_KEYS_MIN = 64
-_ROWS_MAX = 128
+_KEYS_MIN = 64  # drawn: 2..4
+_ROWS_MAX = 128  # drawn: 16..1
 # The limit on the number of cells that are buffered as Python objects.
-_CELLS_MAX = 65_536
+_CELLS_MAX = 65_536  # drawn: 1..64
 
 _ENTITIES = {
     NodeValue: NODE,

@@ -31,10 +31,10 @@ __all__ = ["Repacker", "make_slots", "pack_chunks", "unpack_all"]
 _THIN_ENTITIES_MAX = CHUNK_IDS // 8
 # The minimum number of adjacent chunks that are worth merging. Two are enough if the next chunk
 # would not fit, or if the merge combines existing packs.
-_RUN_CHUNKS_MIN = 4
+_RUN_CHUNKS_MIN = 4  # drawn: 2..3
 # The work limits of one merge: the chunks that it reads from all arrays together, and the adjacency
 # entries that it reads.
-_STEP_CHUNKS_MAX = 1_024
+_STEP_CHUNKS_MAX = 1_024  # drawn: 256..16
 _STEP_ENTRIES_MAX = 1 << 18
 # No survey (a scan for chunks to pack) starts while at least this fraction of all slots is in use.
 _FULL_PART = 0.75

@@ -24,9 +24,9 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, ObjectArray, Ve
 __all__ = ["FlatLists", "ListTable", "ObjectLists", "segments", "unpacked"]
 
 # The number of elements that are converted to objects between two deadline checks.
-_MADE_AT_ONCE = 16_384
+_MADE_AT_ONCE = 16_384  # drawn: 1..16
 # The minimum length of a vector in which equal entities share one reference object.
-_SHARED_REFERENCES_MIN = 256
+_SHARED_REFERENCES_MIN = 256  # drawn: 1..16
 
 
 class ListTable:

@@ -53,7 +53,7 @@ __all__ = [
 
 DAY, TICKS, OFFSET, ZONE = range(4)
 MONTHS, DAYS, SECONDS, NANOS = range(4)
-_MADE_AT_ONCE = 8_192
+_MADE_AT_ONCE = 8_192  # drawn: 1..16
 
 
 class TemporalType(IntEnum):

@@ -47,7 +47,7 @@ _DAY_MIN, _DAY_MAX = -719_162, 2_932_896
 # nanoseconds.
 _PART_MAX = 1 << 33
 # Below this many rows, handling objects one by one is faster than converting them to cells.
-_PACKED_ROWS_MIN = 32
+_PACKED_ROWS_MIN = 32  # drawn: 1..16
 _SECONDS_PER_MONTH = 2_629_746
 _Column = Callable[[IntArray], IntArray]
 

@@ -22,7 +22,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["parsed_cells"]
 
 # Below this many strings, parsing one by one is faster.
-_TEXTS_MIN = 32
+_TEXTS_MIN = 32  # drawn: 1..16
 _FORM = re.compile(
     r"(?P<year>\d{4})-(?P<month>\d\d)-(?P<day>\d\d)"
     r"(?:(?P<gap>.)(?P<hour>\d\d):(?P<minute>\d\d)"

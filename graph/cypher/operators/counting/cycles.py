@@ -25,11 +25,12 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["Matches", "matches"]
 
 # The rows of a batch, chosen so that its arrays stay in the second-level cache.
-_PIECE_ROWS = 1 << 15
+_PIECE_ROWS = 1 << 15  # drawn: 3..16
 # ``_PairLookup`` has a one-byte flag for each possible pair of nodes, if that takes at most
 # ``_EXACT_BYTES`` per matrix entry. Otherwise several pairs share a flag, and the table gets at
 # least ``_SHARED_BYTES`` per matrix entry, but at most ``_TABLE_BYTES_MAX`` in total.
-_EXACT_BYTES, _SHARED_BYTES = 256, 16
+_EXACT_BYTES = 256  # drawn: 0..16
+_SHARED_BYTES = 16  # drawn: 1..4
 _TABLE_BYTES_MAX = 1 << 25
 
 

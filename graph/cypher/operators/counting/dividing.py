@@ -29,7 +29,7 @@ __all__ = ["Counts", "counted_in_pieces"]
 _SHRINKING = 3
 # The maximum number of pieces. Smaller pieces would still each reach most of the graph.
 _PIECES_MAX = 256
-_PAGE_NODES = 1 << 16
+_PAGE_NODES = 1 << 16  # drawn: 1..16
 
 
 class Counts(NamedTuple):

@@ -49,7 +49,7 @@ __all__ = ["CountMatchesOperator"]
 
 # An input batch ends at 1 / ``_BATCH_SHARE`` of the remaining memory, or at ``_BATCH_BYTES_MAX``.
 _BATCH_SHARE = 16
-_BATCH_BYTES_MAX = 1 << 26
+_BATCH_BYTES_MAX = 1 << 26  # drawn: 200..2_000
 
 
 class CountMatchesOperator(Operator):

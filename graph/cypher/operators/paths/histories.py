@@ -20,7 +20,7 @@ from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Histories"]
 
-_RECENT_STEPS_MAX = 16
+_RECENT_STEPS_MAX = 16  # drawn: 1..4
 
 
 @dataclass(slots=True)

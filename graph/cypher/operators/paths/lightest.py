@@ -35,9 +35,9 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["LightestSearch"]
 
-_BLOCK_ROWS = 8192
+_BLOCK_ROWS = 8192  # drawn: 1..16
 # The estimated work of SciPy's Dijkstra search, per node and adjacency entry of a subgraph.
-_DIJKSTRA_WORK = 20
+_DIJKSTRA_WORK = 20  # drawn: 0..1e6
 # Below a LIMIT, the cost radii of the first searches, in multiples of the heaviest first step.
 _RADII = (8, 32)
 _INTEGER_LIMIT = 2.0**63

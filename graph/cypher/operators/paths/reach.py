@@ -51,18 +51,18 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 __all__ = ["ReachOperator"]
 
 # The target number of (search, node) pairs that one batch of searches reaches. They take 32 MB.
-_PAIRS_MAX = 1 << 22
+_PAIRS_MAX = 1 << 22  # drawn: 1..64
 # The first batch is small, since nothing is known yet about the size of its searches.
-_FIRST_BATCH_ROWS = 32
-_REPEATED_ROWS_MAX = 1 << 16
+_FIRST_BATCH_ROWS = 32  # drawn: 1..16
+_REPEATED_ROWS_MAX = 1 << 16  # drawn: 1..16
 # Up to this number of targets, a bidirectional search for each is cheaper than one search for all.
-_TARGETS_MAX = 4
+_TARGETS_MAX = 4  # drawn: 1..8
 # Up to ``_FEW_TRAILS`` trails per row, of up to ``_FEW_HOPS`` relationships, can be enumerated in
 # the time of a few searches.
-_FEW_TRAILS = 1 << 15
+_FEW_TRAILS = 1 << 15  # drawn: 0..16
 _FEW_HOPS = 8
 # From this number of node pairs with a common end, one complete search from that end pays off.
-_SHARED_END_ROWS_MIN = 2_048
+_SHARED_END_ROWS_MIN = 2_048  # drawn: 1..16
 _UNBOUNDED = 1 << 62
 
 Reached = tuple[IntArray, IntArray, IntArray]  # rows of the chunk, nodes, lengths of the trails

@@ -27,7 +27,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = ["RepeatOperator", "RepeatPlan", "StepNodesOperator"]
 
-_BLOCK_ROWS = 4096
+_BLOCK_ROWS = 4096  # drawn: 1..16
 _PAIR_BYTES = 80
 
 

@@ -33,10 +33,11 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["VariableExpandOperator"]
 
-_BLOCK_ROWS = 8192
+_BLOCK_ROWS = 8192  # drawn: 1..16
 # Pruning by a ``Corridor`` is postponed only while there are fewer than ``_UNPRUNED_TRAILS_MAX``
 # trails in total, and a block has fewer than ``_TRAILS_PER_NODE_MAX`` trails per distinct end node.
-_UNPRUNED_TRAILS_MAX, _TRAILS_PER_NODE_MAX = 1 << 20, 8
+_UNPRUNED_TRAILS_MAX = 1 << 20  # drawn: 0..16
+_TRAILS_PER_NODE_MAX = 8
 
 
 class VariableExpandOperator(TrailsOperator):

@@ -21,7 +21,8 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 __all__ = ["FoundPaths", "Matrix", "id_lists", "path_pages", "path_vector"]
 
 # The limit on the total steps of the paths in a chunk, and the memory of a step once it is read.
-_CHUNK_STEPS_MAX, _STEP_BYTES = 1 << 21, 256
+_CHUNK_STEPS_MAX = 1 << 21  # drawn: 1..64
+_STEP_BYTES = 256
 
 
 class FoundPaths(NamedTuple):

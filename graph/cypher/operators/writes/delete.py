@@ -23,7 +23,7 @@ __all__ = ["DeleteOperator"]
 
 # The maximum number of entities in one delete operation of the write set. Every server needs memory
 # for one such operation at a time.
-_STEP_ROWS = 65_536
+_STEP_ROWS = 65_536  # drawn: 1..16
 # The memory per id for deduplication, and per entity for deletion.
 _JOINED_BYTES, _DELETED_BYTES = 24, 100
 

@@ -64,7 +64,7 @@ SEMANTIC_ERROR = "Neo.ClientError.Statement.SemanticError"
 # The memory per row of the keys, tables and lists of a batched MERGE.
 _ROW_BYTES = 850
 # Up to this degree, reading a node's relationships of all types is faster than reading by type.
-_ALL_TYPES_DEGREE_MAX = 512
+_ALL_TYPES_DEGREE_MAX = 512  # drawn: 0..4
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 # Existing matches: the input row of each, and a column of ids for each new pattern variable.

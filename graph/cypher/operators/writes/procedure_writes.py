@@ -26,7 +26,7 @@ from rayft.graph.values.vector import IntArray, Vector
 __all__ = ["ProcedureWrites"]
 
 # The maximum number of pending changes before a flush.
-_PENDING_MAX = 10_000
+_PENDING_MAX = 10_000  # drawn: 1..16
 _Key = tuple[Any, ...]
 
 

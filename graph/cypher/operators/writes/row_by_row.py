@@ -21,9 +21,9 @@ __all__ = ["RowByRow"]
 
 # Fewer rows do not pay for generating a function. After an abandoned batch, batches begin again at
 # this size and double, so that the operators get few rows and little work is wasted.
-_ROWS_MIN = 8
+_ROWS_MIN = 8  # drawn: 1..4
 # The maximum batch size. Each batch pays for one write of every column that it changes.
-_ROWS_MAX = 1_024
+_ROWS_MAX = 1_024  # drawn: 8..16
 
 
 @dataclass(frozen=True, slots=True)

@@ -63,7 +63,7 @@ _LEVELS: Final = {
 NORMAL_FORMS: Final = ("NFC", "NFD", "NFKC", "NFKD")
 # A chain of up to this many terms stays a left-deep tree, which is what people expect in a plan.
 # Longer chains are balanced or flattened.
-_LEFT_DEEP_TERMS: Final = 16
+_LEFT_DEEP_TERMS: Final = 16  # drawn: 2..4
 
 _FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # caches the field names of syntax classes
 

@@ -37,7 +37,7 @@ __all__ = ["either_end", "node_access", "relationship_access"]
 
 # The maximum number of alternative labels or types in a union. With more, the union is no better
 # than a scan of all nodes with a filter.
-_ALTERNATIVES_MAX = 16
+_ALTERNATIVES_MAX = 16  # drawn: 1..4
 _ROWS = attrgetter("rows")
 
 

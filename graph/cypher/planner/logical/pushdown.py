@@ -62,10 +62,10 @@ __all__ = ["is_simple", "push_down_predicates"]
 _Plan = list[LogicalOperator]
 
 # A predicate moves past at most this many operators, so that planning takes linear time.
-_DISTANCE_MAX = 64
+_DISTANCE_MAX = 64  # drawn: 8..1
 # The maximum number of syntax nodes by which inlining one projection may enlarge a predicate.
 # Without a limit, each projection could double its size.
-_GROWTH_MAX = 100
+_GROWTH_MAX = 100  # drawn: 16..0
 
 
 class _Stop(NamedTuple):

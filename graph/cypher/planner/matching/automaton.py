@@ -31,7 +31,7 @@ from rayft.graph.cypher.syntax.variables import (
 __all__ = ["automaton_of"]
 
 # The maximum number of repetitions of a lower bound that are unrolled into their own states.
-_COPIES_MAX = 4
+_COPIES_MAX = 4  # drawn: 1..3
 
 
 def automaton_of(pattern: s.PathPattern, scope: Scope) -> tuple[Transition, ...]:

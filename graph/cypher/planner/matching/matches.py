@@ -21,7 +21,7 @@ __all__ = ["apart_from_rows", "continues_pattern", "may_join"]
 
 # With at least this many input rows, one search for all paths is cheaper than a narrower search per
 # row.
-_MANY_ROWS = 10
+_MANY_ROWS = 10  # drawn: 0..4
 
 
 def apart_from_rows(

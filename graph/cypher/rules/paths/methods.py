@@ -74,10 +74,10 @@ from rayft.graph.cypher.syntax.variables import free_variables
 __all__ = ["path_methods"]
 
 # With fewer input rows than this, each row gets its own search, which may then end early.
-_MANY_ROWS = 16
+_MANY_ROWS = 16  # drawn: 0..4
 # With at least this many pairs of end nodes, all their shortest paths are listed by batched
 # searches, rather than summarised or ranked.
-_FEW_PAIRS = 8
+_FEW_PAIRS = 8  # drawn: 1_000..1
 
 # A plan, and the steps above it (its *readers*), the lowest first.
 _Rewritten = tuple[p.Plan, list[p.Plan]]

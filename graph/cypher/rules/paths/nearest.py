@@ -28,7 +28,7 @@ __all__ = ["first_passing_path", "nearest_meetings", "shortest_of_groups", "with
 _FILTERS = (p.Filter, p.SemiApply)
 # The maximum number of source nodes for which to search. Each source needs its own search, which
 # costs as much as listing hundreds of paths in a batch.
-_SOURCES_MAX = 8
+_SOURCES_MAX = 8  # drawn: 64..1
 
 
 class _PathColumns:

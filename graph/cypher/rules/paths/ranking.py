@@ -28,7 +28,7 @@ __all__ = ["as_expansion", "filters_of_target", "first_paths", "ranked", "shorte
 
 _FILTERS = (p.Filter, p.SemiApply)
 # Up to this maximum length, a lazy listing soon finds the first paths to a target.
-_LISTED_HOPS_MAX = 8
+_LISTED_HOPS_MAX = 8  # drawn: 0..4
 
 
 def ranked(

@@ -31,7 +31,8 @@ __all__ = ["fused", "summarised"]
 
 # An expansion of at most _SHALLOW_HOPS hops has a reliable estimate. If that is below _PATHS_MIN
 # paths per input row, as in a forest, the plain expansion with ``count_matches.py`` is faster.
-_SHALLOW_HOPS, _PATHS_MIN = 10, 256
+_SHALLOW_HOPS = 10
+_PATHS_MIN = 256  # drawn: 0..16
 
 
 def summarised(

@@ -40,7 +40,7 @@ _LENGTHS = (2, 8, 64)
 # Before it reads the whole graph, a search for cheapest paths tries the cost limits ``_RADII``, in
 # multiples of the mean weight. That mean is estimated from ``_SAMPLED_WEIGHTS`` weights.
 _RADII, _SAMPLED_WEIGHTS = (8, 32), 64
-_BATCH_PATHS_MAX = 1_024
+_BATCH_PATHS_MAX = 1_024  # drawn: 1..16
 
 
 class _Wanted(NamedTuple):

@@ -28,7 +28,8 @@ __all__ = ["Corridor", "Goal"]
 
 # Limits on the number of backward searches, and on the distances that they store in total. Beyond
 # either limit, several targets share a search.
-_SEARCHES_MAX, _DISTANCES_MAX = 256, 1 << 22
+_SEARCHES_MAX = 256  # drawn: 1..4
+_DISTANCES_MAX = 1 << 22  # drawn: 16..256
 
 
 @dataclass(frozen=True, slots=True)

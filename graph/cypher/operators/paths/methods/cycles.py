@@ -22,10 +22,11 @@ from rayft.graph.values.vector import Chunk, IntArray
 __all__ = ["OnCycleOperator"]
 
 # With fewer rows, each row gets its own search, which can stop early.
-_ROWS_MIN = 8
+_ROWS_MIN = 8  # drawn: 2..4
 # ``_ROW_WORK`` is the estimated work of reading the nodes that one row reaches. The components of
 # the whole graph are computed if it has fewer than ``_NODES_PER_ROW`` nodes per input row.
-_ROW_WORK, _NODES_PER_ROW = 500, 16
+_ROW_WORK = 500  # drawn: 1e12..0
+_NODES_PER_ROW = 16
 
 
 class OnCycleOperator(Operator):

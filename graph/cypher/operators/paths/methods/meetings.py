@@ -24,7 +24,7 @@ __all__ = ["ROW", "CommonEndsOperator"]
 ROW = f"{p.HIDDEN}row of common ends"
 _ELEMENT_BYTES = 200
 # Enumerating and testing this many paths takes as long as ``meeting_nodes`` for one row.
-_FEW_PATHS = 64
+_FEW_PATHS = 64  # drawn: 0..16
 
 
 class CommonEndsOperator(Operator):

@@ -25,7 +25,7 @@ from rayft.graph.values.vector import IntArray
 __all__ = ["CostLimit", "Surroundings", "surroundings"]
 
 # The work of a path operator per node that it reaches, in the units of ``traversal/limits.py``.
-_NODE_WORK = 1_000
+_NODE_WORK = 1_000  # drawn: 1e12..0
 # A cost that is added up in another order may differ by this fraction.
 _ROUNDING = 1e-9
 
