@@ -147,6 +147,10 @@ class Engine:
                     self._texts.popitem(last=False)
         return prepared
 
+    def prepare_unoptimized(self, text: str, read_only: bool = False) -> Prepared:
+        """Prepare a statement that runs within one that has ``CYPHER optimizer=off``."""
+        return self.prepare(f"CYPHER optimizer=off {text}", read_only)
+
     def planned_read(self, text: str, root: Root) -> tuple[Prepared, Executable] | None:
         """Return a cached read statement and its plan, or None if either is not cached.
 
@@ -240,19 +244,21 @@ class Engine:
     def _shape(self, analysed: Analysed, text: str) -> Shape:
         shape = Shape(analysed, self._procedures, self._own, text)
         if has_periodic_call(analysed.statement):
-            shape.unfold = self._unfold
+            shape.unfold = partial(self._unfold, is_optimized=shape.is_optimized)
         if analysed.in_transactions or shape.unfold is not None:
             shape.pieces = pieces_of(shape)
         return shape
 
-    def _unfold(self, call: Sequence[Any], context: Context) -> tuple[Shape, Unfolded]:
+    def _unfold(
+        self, call: Sequence[Any], context: Context, *, is_optimized: bool
+    ) -> tuple[Shape, Unfolded]:
         """Expand a call such as ``apoc.periodic.iterate`` into the equivalent batched statement.
 
         ``call`` holds the name of the procedure and its arguments.
         """
         check = partial(analyse, functions=self._functions, procedures=self._signatures)
         unfolded = unfold(call, StatementReader(lambda query: check(query).columns, self.memgraph))
-        analysed = check(unfolded.query)
+        analysed = check(replace(unfolded.query, is_optimized=is_optimized))
         # Check the rights up front, so that no batch is committed before a refusal.
         for name in analysed.calls:
             context.budget.require(self._procedures[name].right, name)

@@ -102,7 +102,7 @@ def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
     """Split a statement into pieces at each CALL { ... } IN TRANSACTIONS."""
     assert isinstance(shape.statement, Query)
     (part,) = with_call_pieces(shape.statement).parts
-    query = bind(part, shape.procedures)
+    query = bind(part, shape.procedures, shape.is_optimized)
     return tuple(PieceShape(shape, query, *each) for each in enumerate(cut(query)))
 
 

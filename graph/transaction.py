@@ -289,6 +289,8 @@ class Transaction:
         budget = Budget(limits) if profile is None else ProfiledBudget(limits, profile)
         context = Context(self.root, parameters, now, self.random, budget.check, budget)
         context.begun, context.prepare = self.began, self._engine.prepare
+        if not prepared.shape.is_optimized:
+            context.prepare = self._engine.prepare_unoptimized
         if prepared.virtual_ids is not None:
             context.cache[Context.virtual_ids] = prepared.virtual_ids
         return Execution(context, budget, prepared.argument, limits.chunk_rows, profile=profile)
@@ -430,7 +432,8 @@ class Transaction:
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         execution = self._execution(prepared, parameters)
         writer = StatementWriter(self.root, self._allocator, execution.budget)
-        if self._engine.code_generation is not NEVER and execution.profile is None:
+        may_generate = prepared.shape.is_optimized and self._engine.code_generation is not NEVER
+        if may_generate and execution.profile is None:
             writer.run_piece = run_piece
         execution.writer = writer
         batches: list[Batch] = []

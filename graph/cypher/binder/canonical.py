@@ -37,7 +37,7 @@ from rayft.graph.cypher.syntax.trees import aggregates, conjuncts, junction_oper
 from rayft.graph.cypher.syntax.variables import derived_name, has_pattern, joined_by
 from rayft.graph.values.semantics import MIRRORED_OPERATORS
 
-__all__ = ["Canonicalizer"]
+__all__ = ["AsWritten", "Canonicalizer"]
 
 _DUAL = {"AND": "OR", "OR": "AND", "=": "<>", "<>": "=", "all": "any", "any": "all"}
 # Maps (operator, number) to True if that comparison of a count means "there is a match", as in
@@ -51,6 +51,19 @@ _GIVEN = (s.Literal, s.Parameter)
 # The number that ``derived_name`` uses for a generated loop variable over a path's elements. The
 # planner uses lower numbers.
 _ELEMENT_NUMBER = 1_000
+
+
+class AsWritten:
+    """Takes the place of a ``Canonicalizer`` under ``optimizer=off``, and rewrites nothing."""
+
+    def of(self, node: s.Expression) -> s.Expression:
+        return node
+
+    def junction(self, operator: str, operands: Iterable[s.Expression]) -> s.Expression:
+        return joined_by(operator, [*operands])
+
+    def condition(self, where: s.Expression) -> s.Expression:
+        return where
 
 
 @dataclass(slots=True)

@@ -36,22 +36,24 @@ class BoundQuery(NamedTuple):
     """A query's bound clauses, and the types of its variables.
 
     ``types`` hold until the first deletion. ``surviving_types`` hold afterwards, too.
+    ``is_optimized`` says whether optional rewrites apply, in the binder and in all later stages.
     """
 
     clauses: tuple[s.Clause, ...]
     types: Types
     surviving_types: Types
+    is_optimized: bool
 
 
-def bind(query: s.SingleQuery, procedures: Procedures) -> BoundQuery:
+def bind(query: s.SingleQuery, procedures: Procedures, is_optimized: bool = True) -> BoundQuery:
     """Bind a whole statement, or one branch of its UNION."""
     written, variables = _with_result(query.clauses, procedures), VariableTable({})
-    clauses, columns = _QueryBinder(variables, procedures).branch(written)
+    clauses, columns = _QueryBinder(variables, procedures, is_optimized).branch(written)
     if any(name != identity for name, identity in columns.items()):
         # Only now is it known which variables reach the result, and so must keep their names.
         variables = VariableTable({name: variables.numbers[each] for name, each in columns.items()})
-        clauses, _ = _QueryBinder(variables, procedures).branch(written)
-    return BoundQuery(clauses, variables.types, variables.surviving_types)
+        clauses, _ = _QueryBinder(variables, procedures, is_optimized).branch(written)
+    return BoundQuery(clauses, variables.types, variables.surviving_types, is_optimized)
 
 
 def may_delete(tree: object, procedures: Procedures) -> bool:
@@ -90,10 +92,11 @@ class _QueryBinder(ExpressionBinder):
         self,
         variables: VariableTable,
         procedures: Procedures,
+        is_optimized: bool,
         imported: NameScope | None = None,
         union_columns: NameScope | None = None,
     ) -> None:
-        super().__init__(variables)
+        super().__init__(variables, is_optimized)
         self._procedures = procedures
         self._imported = imported or {}  # imported variables stay visible after any WITH
         self._union_columns = union_columns  # shared by all branches of a UNION, or None
@@ -115,7 +118,9 @@ class _QueryBinder(ExpressionBinder):
         shared: NameScope | None = {} if len(query.parts) > 1 else None
         parts = []
         for part in query.parts:
-            inner = _QueryBinder(self.variables, self._procedures, imported, shared)
+            inner = _QueryBinder(
+                self.variables, self._procedures, self.is_optimized, imported, shared
+            )
             clauses = part.clauses
             if by_with is not None and (names := imported_names(part)) is not None:
                 inner.scope = {name: self.scope[name] for name in names or self.scope}

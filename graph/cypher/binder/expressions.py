@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.types import JUNCTIONS, kind_of, pattern_types
-from rayft.graph.cypher.binder.canonical import Canonicalizer
+from rayft.graph.cypher.binder.canonical import AsWritten, Canonicalizer
 from rayft.graph.cypher.binder.unrolling import unrolled
 from rayft.graph.cypher.binder.variables import VariableTable
 from rayft.graph.cypher.syntax.kinds import ANY, NODE, PATH, RELATIONSHIP, element
@@ -30,9 +30,14 @@ _STEP_KINDS = (RELATIONSHIP, NODE, PATH, ANY)  # the kinds of a ``Lambda``'s var
 class ExpressionBinder(ABC):
     """Replaces names by identities in one pass, and canonicalizes each node after its children."""
 
-    def __init__(self, variables: VariableTable) -> None:
+    def __init__(self, variables: VariableTable, is_optimized: bool) -> None:
         self.variables = variables
-        self.canonical = Canonicalizer(variables.surviving_types, variables.numbers)
+        self.is_optimized = is_optimized
+        self.canonical = (
+            Canonicalizer(variables.surviving_types, variables.numbers)
+            if is_optimized
+            else AsWritten()
+        )
         self.scope: NameScope = {}
         # While the ORDER BY or WHERE of a projection is bound, this maps an expression to the
         # projected column that it refers to.
@@ -136,7 +141,8 @@ class ExpressionBinder(ABC):
         """Bind a pattern to be matched, whose variables are declared already."""
         if not any(step.hops for step in path.relationships):
             return self._identified(self.within(path))
-        return unrolled(self._identified(self._expressions_of(path)))
+        bound = self._identified(self._expressions_of(path))
+        return unrolled(bound) if self.is_optimized else bound
 
     def created(self, path: s.PathPattern) -> s.PathPattern:
         """Bind a pattern of CREATE or MERGE, whose properties do not see its own variables."""

@@ -1,8 +1,9 @@
 """Query options, such as ``CYPHER 5 runtime=slotted``.
 
 The version selects the behaviour of Cypher 5 or 25. ``runtime=parallel`` asks for parallel
-execution of a read. The other options choose between Neo4j's planners and runtimes. They change
-nothing here, but a misspelt one is refused as in Neo4j.
+execution of a read. ``optimizer=off`` runs a statement without optional rewrites and generated
+code. The other options choose between Neo4j's planners and runtimes. They change nothing here, but
+a misspelt one is refused as in Neo4j.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ _OPTIONS: Final = {
     "inferSchemaParts": "most_selective_label off",
     "interpretedPipesFallback": "all disabled whitelisted_plans_only default",
     "operatorEngine": "compiled interpreted default",
+    "optimizer": "on off",
     "parallelRuntimeSupport": "all disabled",
     "planVarExpandInto": "minimum_cost single_row",
     "planner": "cost dp idp greedy rule default",
@@ -38,8 +40,8 @@ _NAMES: Final = {name.lower(): name for name in _OPTIONS}
 _ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
 
 
-def read_options(parser: TokenCursor) -> tuple[str | None, str | None]:
-    """Parse any ``CYPHER ...`` options, and return the requested version and runtime.
+def read_options(parser: TokenCursor) -> tuple[str | None, dict[str, str]]:
+    """Parse any ``CYPHER ...`` options, and return the requested version and the other options.
 
     Raises:
         CypherSyntaxError: there is no such version, option or value, or two exclude each other.
@@ -58,7 +60,7 @@ def read_options(parser: TokenCursor) -> tuple[str | None, str | None]:
             parser.at += 1
         while parser.kinds[parser.at + 1] == "=" and parser.is_name():
             _read_option(parser, given)
-    return given.get("cypher version"), given.get("runtime")
+    return given.pop("cypher version", None), given
 
 
 def _read_option(parser: TokenCursor, given: dict[str, str]) -> None:

@@ -129,6 +129,7 @@ class Parser(ExpressionParser):
     # Maps the start and end offsets of each USE clause to its database. None disables collecting.
     uses: dict[tuple[int, int], str] | None = None
     _is_parallel = False  # the statement has ``CYPHER runtime=parallel``
+    _is_optimized = True  # false if the statement has ``CYPHER optimizer=off``
     after_use = False  # a USE clause was read, and the query that it belongs to has not begun
     partial = False  # a part of the statement has no USE clause
 
@@ -179,7 +180,13 @@ class Parser(ExpressionParser):
         if self.kinds[self.at] == "NAME":
             read_memory_limit(self, "QUERY")
         query = query if rows is None else in_batches(self, query, rows)
-        return replace(query, mode=mode, version=self.asked, is_parallel=self._is_parallel)
+        return replace(
+            query,
+            mode=mode,
+            version=self.asked,
+            is_parallel=self._is_parallel,
+            is_optimized=self._is_optimized,
+        )
 
     def _fail_at_end(self, statement: Statement | Command) -> None:
         if not isinstance(statement, Query):
@@ -208,8 +215,9 @@ class Parser(ExpressionParser):
 
         :raises CypherSyntaxError: there is no such version or option.
         """
-        version, runtime = read_options(self)
-        self._is_parallel |= runtime == "parallel"
+        version, options = read_options(self)
+        self._is_parallel |= options.get("runtime") == "parallel"
+        self._is_optimized &= options.get("optimizer") != "off"
         if version is not None:
             self.asked, self.memgraph = version, False
 

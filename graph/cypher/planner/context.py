@@ -277,7 +277,8 @@ class PlannerContext:
 
     def _computed(self, plan: p.Plan, node: _Subquery, scope: Scope) -> tuple[p.Plan, s.Expression]:
         """Add a column with the result of a subquery. An uncorrelated subquery runs only once."""
-        if not scope or not scope.keys().isdisjoint(free_variables(node)):
+        is_uncorrelated = bool(scope) and scope.keys().isdisjoint(free_variables(node))
+        if not (is_uncorrelated and self.query.is_optimized):
             plan, node, values = self.with_values(plan, node, scope)
             with self.for_each_row(plan):
                 return self._roll_up(plan, node, scope | values)
@@ -290,7 +291,7 @@ class PlannerContext:
 
         Returns the plan with a column for each value, the rewritten subquery, and the new columns.
         """
-        if plan.rows < _MANY_ROWS:
+        if plan.rows < _MANY_ROWS or not self.query.is_optimized:
             return plan, tree, {}
         tree, items = by_values(tree, self.types_of(seen), self.fresh)
         return extended(plan, items), tree, dict.fromkeys(items, PLAIN)

@@ -54,7 +54,7 @@ _UNWIND_ROWS = 10.0
 
 def plan_query(query: s.Query, statistics: Statistics, procedures: Procedures) -> PlannedQuery:
     """Plan an analysed query. ``rules.rewrite_plan`` is applied to the result afterwards."""
-    first, *others = [bind(part, procedures) for part in query.parts]
+    first, *others = [bind(part, procedures, query.is_optimized) for part in query.parts]
     context = context_of(first, statistics, procedures)
     parts = [context.plan_clauses(first.clauses, {}, {})]
     for branch in others:  # each branch of a UNION has its own variables
@@ -153,7 +153,8 @@ def _by_length(
 ) -> Planned:
     """Replace ``listing`` by a union of one plan per path length, if that counts faster."""
     plan, scope = listing
-    if not has_many_paths(plan, context.runs) or not (lengths := split_by_length(operators)):
+    pays = context.query.is_optimized and has_many_paths(plan, context.runs)
+    if not pays or not (lengths := split_by_length(operators)):
         return listing
     kept = {name: kind for name, kind in scope.items() if name in needed}
     parts = [_plan_operators(context, each, given, {}, needed)[0] for each in lengths]
@@ -183,7 +184,9 @@ def _rewritten(
     context: PlannerContext, operators: tuple[logical.LogicalOperator, ...], needed: Names
 ) -> list[logical.LogicalOperator]:
     """Apply the logical rewrites, with the types that hold before and after the first deletion."""
-    _, types, surviving = context.query
+    _, types, surviving, is_optimized = context.query
+    if not is_optimized:
+        return [*operators]
     if context.has_deleted or types == surviving:
         return optimized(operators, needed, surviving)
     deleting = (at for at, each in enumerate(operators) if _may_delete(context, each))

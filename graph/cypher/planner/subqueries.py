@@ -34,7 +34,7 @@ def plan_call(context: PlannerContext, plan: p.Plan, join: DependentJoin, scope:
     imports |= values
     with context.for_each_row(plan):
         parts = [
-            context.plan_pipeline(context, _folded(branch), imports, imports, frozenset())
+            context.plan_pipeline(context, _folded(context, branch), imports, imports, frozenset())
             for branch in branches
         ]
     inner, _, found = united(parts, distinct=join.distinct, in_order=True)
@@ -64,26 +64,27 @@ def applied(
     return replace(step, writes=changes, each_row=changes, plain=plain, rows=rows)
 
 
-def _folded(pipeline: Pipeline) -> Pipeline:
+def _folded(context: PlannerContext, pipeline: Pipeline) -> Pipeline:
     """Fold each SET that follows a leading MERGE into its ON CREATE and ON MATCH items.
 
     That is equivalent for a single row. The merged clause can run for a batch of outer rows,
     although each row must see the writes of the previous one.
     """
-    while True:
+    while context.query.is_optimized:
         match pipeline.operators[:2]:
             case Mutation(s.Merge() as merge), Mutation(s.Set(items)) if not has_pattern(items):
                 both = s.Merge(merge.pattern, merge.on_create + items, merge.on_match + items)
                 pipeline = replace(pipeline, operators=(Mutation(both), *pipeline.operators[2:]))
             case _:
-                return pipeline
+                break
+    return pipeline
 
 
 def plan_foreach(
     context: PlannerContext, outer: Planned, elements: Planned, clauses: tuple[s.Clause, ...]
 ) -> p.Plan:
     """Plan a FOREACH on top of ``outer``. ``elements`` is the plan that unwinds its list."""
-    pipeline = _folded(pipeline_of(clauses, elements[1], (), context.fresh))
+    pipeline = _folded(context, pipeline_of(clauses, elements[1], (), context.fresh))
     with context.for_each_row(outer[0]), context.for_each_row(elements[0]):
         body = context.plan_pipeline(context, pipeline, elements[1], {}, frozenset()).plan
     for plan, seen in (elements, outer):

@@ -103,25 +103,28 @@ RULES: dict[str, _Rule] = {
     ),
     "kept_order": lambda plan, given: kept_order(plan, given.names, given.ordered),
 }
+# A plan needs these rules to run, and to give its rows in the right order.
+_REQUIRED = ("stages", "kept_order")
 
 
 def rewrite_plan(
     plan: p.Plan,
     names: tuple[str, ...],
     statistics: Statistics,
+    is_optimized: bool = True,
     one_row: bool = True,
     ordered: bool = False,
 ) -> p.Plan:
-    """Apply all rules to a plan whose result has the columns ``names``.
+    """Apply the rules to a plan whose result has the columns ``names``.
 
     ``one_row`` says that the plan's input is a single row. That is false only for the later pieces
     of a statement with CALL IN TRANSACTIONS. ``ordered`` says that the order of several input rows
-    must be kept.
+    must be kept. Without ``is_optimized``, only the required rules apply.
 
     Raises:
         LimitError: the plan is too large or too deep to be run.
     """
     given = _Given(names, statistics, one_row, ordered, {*map(type, walk(plan))})
-    for rule in RULES.values():
-        plan = rule(plan, given)
+    for name in RULES if is_optimized else _REQUIRED:
+        plan = RULES[name](plan, given)
     return plan

@@ -88,7 +88,7 @@ def plan_pieces(
             fields = tuple(name for name in fields if name != piece.batches.status)
         is_first = plan is planned[0][0]
         ordered = not is_first and piece.batches is None  # a writing subquery keeps the order
-        plan = rewrite_plan(plan, fields, statistics, is_first, ordered)
+        plan = rewrite_plan(plan, fields, statistics, query.is_optimized, is_first, ordered)
         asked = argument_names(plan, fields)
         columns = {name: _kind(before[name]) for name in before if name in asked}
         nulls: tuple[tuple[str, Kind], ...] = ()

@@ -102,6 +102,7 @@ class Shape:
         "_restricted_plans",
         "analysed",
         "functions",
+        "is_optimized",
         "pieces",
         "procedures",
         "reads",
@@ -123,6 +124,7 @@ class Shape:
         self.text = text
         self.remarks = analysed.remarks if text else ()
         self.statement = analysed.statement
+        self.is_optimized = not isinstance(self.statement, Query) or self.statement.is_optimized
         # The literals that the planner reads. Statements that differ in them have different shapes.
         self.reads: LiteralReads = ()
         # The pieces of a statement with CALL { } IN TRANSACTIONS (``graph.in_transactions``).
@@ -225,7 +227,7 @@ class Shape:
         statistics = noting_counts(statistics, asked)
         statistics = replace(statistics, observed=observed) if observed else statistics
         planned = plan_query(self.statement, statistics, self.procedures)
-        plan = rewrite_plan(planned.plan, planned.fields, statistics)
+        plan = rewrite_plan(planned.plan, planned.fields, statistics, self.is_optimized)
         # Track label and type counts for replanning only if the planner had several to compare.
         if len(asked) > 1:
             self._counted = tuple(sorted(asked.union(self._counted)))
@@ -233,7 +235,7 @@ class Shape:
         operator = self._observations(root).watching(plan, operator)
         # Graph Data Science statements get no generated function and no parallel run: they need
         # their own caller, and may write in an aggregation.
-        if self.analysed.uses_gds:
+        if self.analysed.uses_gds or not self.is_optimized:
             return Executable(plan, operator, planned.fields, multiplies(plan))
         # A restricted user's view counts by scanning, which a generated function cannot interrupt.
         scans = root.restrictions is not None and CountStore in map(type, walk(plan))

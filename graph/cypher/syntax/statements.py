@@ -35,6 +35,7 @@ class Query:
 
     ``version`` is the chosen Cypher version, if any. Only a top-level query has one.
     ``is_parallel`` says that the statement has ``CYPHER runtime=parallel``.
+    ``is_optimized`` is false if it has ``CYPHER optimizer=off``.
     """
 
     parts: tuple[SingleQuery, ...]
@@ -42,6 +43,7 @@ class Query:
     mode: Mode = Mode.RUN
     version: str = ""
     is_parallel: bool = False
+    is_optimized: bool = True
 
 
 @dataclass(frozen=True, slots=True)

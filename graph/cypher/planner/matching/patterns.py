@@ -170,7 +170,7 @@ class PatternSolver:
         self.inside = []
 
     def _add_conjunct(self, conjunct: s.Expression, *, is_copy: bool) -> None:
-        tests = factors(conjunct)
+        tests = factors(conjunct) if self.context.query.is_optimized else conjuncts(conjunct)
         if self.graph.paths and not self.context.has_deleted:
             tests = [one for test in tests for one in of_each_element(self.graph, test)]
         for test in tests:
@@ -565,8 +565,9 @@ class PatternSolver:
         source, into, estimates = self._source(edge), all(bound), self.estimates
         is_back = not bound[0]
         if edge.many:
-            move_into_steps(self.graph, edge, (*self.graph.edges, *self.solved), self.bound)
-            prune_while_growing(self.graph, edge, self.bound)
+            if self.context.query.is_optimized:
+                move_into_steps(self.graph, edge, (*self.graph.edges, *self.solved), self.bound)
+                prune_while_growing(self.graph, edge, self.bound)
             self._filter_bound(edge)
             is_back |= into and estimates.narrows_back(edge)
         share = estimates.closing(edge) if into else estimates.fan_out(edge, source, self.reached)
@@ -580,7 +581,7 @@ class PatternSolver:
             )
             remainder = self.rechecks.search(edge, self._unmatched())
             step = replace(step, test=edge.test, distinct_from=others, remainder=remainder)
-            longest = length_bound(self.graph, edge)
+            longest = length_bound(self.graph, edge) if self.context.query.is_optimized else None
             self._put(
                 replace(step, mode=edge.mode, longest=longest, pair_test=edge.pair_test), rows
             )
