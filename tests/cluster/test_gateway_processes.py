@@ -1,4 +1,4 @@
-"""A real gateway whose first process deals connections out to another."""
+"""A real gateway whose first process passes connections to another."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Gateway(Servers):
         flags += [f"--auth_administrator_file={file}", f"--bolt_connections_max={CLIENTS_MAX}"]
         self.command = place.run(*flags)
         self.command.wait_for(r"^ready: ")
-        eventually(self.joined_count, "it deals")
+        eventually(self.joined_count, "it passes connections")
 
     def logged(self, pattern: str) -> str:
         return "".join(path.read_text() for path in self.place.path.rglob(pattern))
@@ -111,7 +111,7 @@ def test_the_limit_holds_and_counters_begin_anew_after_the_first_process(gateway
         earlier, joined = gateway.transactions(stack, CLIENTS), gateway.joined_count()
         assert answered_count(earlier) == CLIENTS
         os.kill(gateway_pids(gateway.place, 1)[0], signal.SIGKILL)
-        eventually(lambda: gateway.joined_count() > joined, "it deals again")
+        eventually(lambda: gateway.joined_count() > joined, "it passes connections again")
         assert gateway.metric(RUNS) == 0
         later = gateway.transactions(stack, 2 * CLIENTS_MAX)
         assert CLIENTS < answered_count(earlier + later) <= CLIENTS_MAX
@@ -123,6 +123,6 @@ def test_a_paused_process_is_replaced(gateway: Gateway, process: int) -> None:
     paused, joined = gateway_pids(gateway.place, 1)[process], gateway.joined_count()
     os.kill(paused, signal.SIGSTOP)
     eventually(lambda: paused not in gateway.place.processes(), "the process is killed")
-    eventually(lambda: gateway.joined_count() > joined, "it deals again")
+    eventually(lambda: gateway.joined_count() > joined, "it passes connections again")
     with ExitStack() as stack:
         assert answered_count(gateway.transactions(stack, CLIENTS)) == CLIENTS

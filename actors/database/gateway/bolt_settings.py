@@ -50,13 +50,13 @@ class BoltSettings:
     # Whether /metrics needs no login even when authentication is on.
     open_metrics: bool = False
     # If set, the number of processes depends on the host's cores, and the first process distributes
-    # the connections (``connections/dealing.py``).
+    # the connections (``connections/load_balancing.py``).
     dealt: bool = True
     # The secret for Python handles, if processes must share one. Otherwise each generates its own.
     secret: str = field(default="", repr=False)
 
     @property
-    def has_dealer(self) -> bool:
+    def has_balancer(self) -> bool:
         """Whether the first process distributes connections among the gateway processes.
 
         This needs the shared secret, which a launcher of release 0.4.0 does not pass.

@@ -49,8 +49,8 @@ from rayft.actors.database.gateway.cluster.vouching import vouch_for
 # Imported now, before an upgrade replaces its file.
 from rayft.actors.database.gateway.connections import pages  # noqa: F401
 from rayft.actors.database.gateway.connections.admission import Admission, descriptors_for
-from rayft.actors.database.gateway.connections.dealing import Sibling, meeting_place
 from rayft.actors.database.gateway.connections.listener import Listener
+from rayft.actors.database.gateway.connections.load_balancing import Sibling, meeting_place
 from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
 from rayft.actors.database.gateway.frontend import Frontend
 from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail, open_audit_log
@@ -140,7 +140,7 @@ class Gateway:
         Returns the fields of this gateway's ``Introduction``, or ``{"refused": why}``.
         """
         configure_logs(Path(self._directory) / "log" / "gateway.log", self._home)
-        is_sibling = self._bolt.has_dealer and process > 0
+        is_sibling = self._bolt.has_balancer and process > 0
         if self._bolt.authentication.enabled:
             # Several processes cannot rotate one file, so siblings leave that to the first one.
             name = f"audit-{process}.log" if process and not is_sibling else "audit.log"
@@ -159,7 +159,7 @@ class Gateway:
         try:
             self._listener = Listener(self._bolt, admission, self._frontend.greet)
             if not is_sibling:
-                shared = self._bolt.processes > 1 and not self._bolt.has_dealer
+                shared = self._bolt.processes > 1 and not self._bolt.has_balancer
                 await self._listener.open(host, port, shared=shared, first=first)
         except ConfigurationError as error:
             return {"refused": str(error)}
@@ -173,8 +173,8 @@ class Gateway:
             authenticator.defer_to(place)
             self._sibling = Sibling(place, self._listener.take)
             self._background(self._ask_for_connections(self._sibling))
-        elif self._bolt.has_dealer:
-            self._listener.deal_at(place)
+        elif self._bolt.has_balancer:
+            self._listener.balance_at(place)
             self._background(authenticator.serve_siblings(place))
         self._handles = HandleListener(admission, self._frontend.greet_handle)
         self._handles.open_local(Path(self._directory).parent, port)

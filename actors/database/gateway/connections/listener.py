@@ -20,7 +20,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.connections.certificates import CertificateFiles
-from rayft.actors.database.gateway.connections.dealing import Dealer
+from rayft.actors.database.gateway.connections.load_balancing import LoadBalancer
 
 __all__ = ["Listener", "has_body", "is_http"]
 
@@ -52,7 +52,7 @@ class Listener:
         self.certificates: CertificateFiles | None = None
         if settings.certificate_file:
             self.certificates = CertificateFiles(settings.certificate_file, settings.key_file)
-        self.dealer: Dealer | None = None
+        self.balancer: LoadBalancer | None = None
         self.sockets: list[socket.socket] = []
         self._ended: Counter[str] = Counter()
 
@@ -80,10 +80,10 @@ class Listener:
             raise
         return int(self.sockets[0].getsockname()[1])
 
-    def deal_at(self, place: str) -> None:
-        """Start distributing connections to the gateway's other processes (``dealing.py``)."""
+    def balance_at(self, place: str) -> None:
+        """Start distributing connections to the gateway's other processes (``load_balancing.py``)."""
         try:
-            self.dealer = Dealer(place, self.admission)
+            self.balancer = LoadBalancer(place, self.admission)
         except OSError as error:
             log.warning("one process serves all connections", reason=str(error))
 
@@ -98,8 +98,8 @@ class Listener:
 
     def close(self) -> None:
         """Stop accepting connections. Open ones stay as they are."""
-        if self.dealer is not None:
-            self.dealer.close()
+        if self.balancer is not None:
+            self.balancer.close()
         listening, self.sockets = self.sockets, []
         for one in listening:
             asyncio.get_running_loop().remove_reader(one)
@@ -186,10 +186,10 @@ class _Arrival:
             answer = _ENCRYPT if is_http(first) else b""
             self._refuse("is not encrypted (--bolt_tls_level is required)", answer)
         else:
-            dealer = self._listener.dealer if first[0] == BOLT_MAGIC else None
-            self._task = self._loop.create_task(self._connect(encrypted, dealer))
+            balancer = self._listener.balancer if first[0] == BOLT_MAGIC else None
+            self._task = self._loop.create_task(self._connect(encrypted, balancer))
 
-    async def _connect(self, encrypted: bool, dealer: Dealer | None) -> None:
+    async def _connect(self, encrypted: bool, balancer: LoadBalancer | None) -> None:
         """Hand the socket to a sibling, or to the event loop, with TLS if it is ``encrypted``."""
         options: dict[str, Any] = {}
         if encrypted:
@@ -200,7 +200,7 @@ class _Arrival:
                 "ssl_shutdown_timeout": TLS_CLOSE_SECONDS,
             }
         try:
-            if dealer and await dealer.deal(self._socket, self._visitor):
+            if balancer and await balancer.hand_over(self._socket, self._visitor):
                 return
             await self._loop.connect_accepted_socket(
                 lambda: _FirstByte(self._listener.greet, self._visitor, encrypted),

@@ -52,7 +52,7 @@ from rayft.actors.database.gateway.cluster.client import CLUSTER, Login
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.connections.admission import address_key
-from rayft.actors.database.gateway.connections.dealing import answer_siblings, ask_first
+from rayft.actors.database.gateway.connections.load_balancing import answer_siblings, ask_first
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.rpc.requests import ChangeUsers, Identify, ShowUsers, StateRequest
 from rayft.bolt import status as codes

@@ -19,7 +19,7 @@ from websockets.http11 import Request
 
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.database.gateway.connections.dealing import meeting_place
+from rayft.actors.database.gateway.connections.load_balancing import meeting_place
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.connections.pages import Pages
 from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint

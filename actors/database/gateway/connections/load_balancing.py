@@ -30,7 +30,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.rpc.connection import is_same_user
 
-__all__ = ["Dealer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
+__all__ = ["LoadBalancer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
 # The first process serves this many clients itself before it passes any on, so that a small
 # application needs no other process.
@@ -86,7 +86,7 @@ def _new_socket() -> socket.socket:
     return socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
 
 
-class Dealer:
+class LoadBalancer:
     """Passes connections from a gateway's first process to its sibling processes.
 
     The constructor raises ``OSError`` if it cannot listen.
@@ -105,7 +105,7 @@ class Dealer:
         self._listening.listen()
         self._loop.add_reader(self._listening, self._accept)
 
-    async def deal(self, accepted: socket.socket, visitor: Visitor) -> bool:
+    async def hand_over(self, accepted: socket.socket, visitor: Visitor) -> bool:
         """Try to pass a connection to the least loaded sibling process; return True if passed.
 
         On success, this process closes its own copy of the socket.
@@ -113,12 +113,12 @@ class Dealer:
         heard = [pair for pair in self._siblings.items() if pair[0] not in self._silent]
         if not heard:
             return False
-        link, dealt = min(heard, key=lambda pair: len(pair[1]))
+        link, passed = min(heard, key=lambda pair: len(pair[1]))
         own = sum(self._admission.counts()) - sum(map(len, self._siblings.values())) - 1
-        if own < KEPT_MIN or own <= len(dealt):
+        if own < KEPT_MIN or own <= len(passed):
             return False
         number = next(self._numbers)
-        dealt[number], self._offers[number] = visitor, asyncio.Event()
+        passed[number], self._offers[number] = visitor, asyncio.Event()
         try:
             link.send(number.to_bytes(_NUMBER_BYTES))
             async with asyncio.timeout(OFFER_SECONDS):
@@ -133,8 +133,8 @@ class Dealer:
                 self._silent.add(link)
             return False
         finally:
-            del dealt[number], self._offers[number]
-        dealt[number] = visitor
+            del passed[number], self._offers[number]
+        passed[number] = visitor
         visitor.mark_logged_in()
         accepted.close()
         return True

@@ -11,10 +11,14 @@ from dataclasses import replace
 import pytest
 
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
-from rayft.actors.database.gateway.connections import dealing
+from rayft.actors.database.gateway.connections import load_balancing
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
-from rayft.actors.database.gateway.connections.dealing import KEPT_MIN, Sibling, meeting_place
 from rayft.actors.database.gateway.connections.listener import Listener
+from rayft.actors.database.gateway.connections.load_balancing import (
+    KEPT_MIN,
+    Sibling,
+    meeting_place,
+)
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has several processes")
 BOLT = b"\x60\x60\xb0\x17"
@@ -22,7 +26,7 @@ BOLT = b"\x60\x60\xb0\x17"
 
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dealing, "OFFER_SECONDS", 30.0)
+    monkeypatch.setattr(load_balancing, "OFFER_SECONDS", 30.0)
 
 
 class Naming(asyncio.Protocol):
@@ -48,12 +52,12 @@ class Processes:
     async def start(self, siblings: bytes, clients_max: int = 100) -> Processes:
         self.first, place = self._listener(b"A", clients_max), meeting_place(secrets.token_hex())
         self.port = await self.first.open("127.0.0.1", 0)
-        self.first.deal_at(place)
+        self.first.balance_at(place)
         self.siblings = [Sibling(place, self._listener(bytes([n]), 100).take) for n in siblings]
         self.clients: list[asyncio.StreamWriter] = []
         for sibling in self.siblings:
             sibling.connect()
-        await until(lambda: len(self.first.dealer._siblings) == len(siblings))
+        await until(lambda: len(self.first.balancer._siblings) == len(siblings))
         return self
 
     @staticmethod
@@ -78,7 +82,7 @@ class Processes:
         await until(lambda: self.first.admission.counts() == (0, 0))
         for end in (*self.siblings, self.first):
             end.close()
-        await until(lambda: not self.first.dealer._siblings)
+        await until(lambda: not self.first.balancer._siblings)
 
 
 async def until(is_true: Callable[[], bool]) -> None:
@@ -103,10 +107,10 @@ def test_the_workers_of_an_older_command_go_on_sharing_their_port() -> None:
     settings = replace(DEFAULT_BOLT, processes=4, secret="drawn")
     older = object.__new__(BoltSettings)
     older.__setstate__(settings.__getstate__()[:-2])
-    assert settings.has_dealer and older.processes == 4 and not older.has_dealer
+    assert settings.has_balancer and older.processes == 4 and not older.has_balancer
 
 
-def test_near_its_limit_a_gateway_deals_no_connection() -> None:
+def test_near_its_limit_a_gateway_passes_no_connection() -> None:
     async def test() -> None:
         gateway = await Processes().start(b"B", clients_max=12)
         assert await gateway.connect(12) == "AAAABBAAAAAA"
@@ -124,7 +128,7 @@ def test_the_first_process_goes_on_without_a_sibling_and_takes_it_back() -> None
         await until(lambda: gateway.first.admission.counts() == (0, 4))
         assert await gateway.connect(2) == "AA"
         gateway.siblings[0].connect()
-        await until(lambda: bool(gateway.first.dealer._siblings))
+        await until(lambda: bool(gateway.first.balancer._siblings))
         assert await gateway.connect(1) == "B"
         await gateway.stop()
 
@@ -136,12 +140,12 @@ def test_a_paused_sibling_is_passed_over_until_it_answers(monkeypatch) -> None:
         gateway, loop = await Processes().start(b"B"), asyncio.get_running_loop()
         (sibling,) = gateway.siblings
         loop.remove_reader(sibling._link)
-        monkeypatch.setattr(dealing, "OFFER_SECONDS", 0.01)
+        monkeypatch.setattr(load_balancing, "OFFER_SECONDS", 0.01)
         assert await gateway.connect(5) == "AAAAA"
-        monkeypatch.setattr(dealing, "OFFER_SECONDS", 300.0)
+        monkeypatch.setattr(load_balancing, "OFFER_SECONDS", 300.0)
         assert await gateway.connect(3) == "AAA"
         loop.add_reader(sibling._link, sibling._receive, sibling._link)
-        await until(lambda: not gateway.first.dealer._silent)
+        await until(lambda: not gateway.first.balancer._silent)
         assert await gateway.connect(2) == "BB" and gateway.first.admission.counts() == (0, 10)
         await gateway.stop()
 
@@ -159,7 +163,7 @@ def test_connections_that_come_together_are_spread_and_keep_to_the_limit() -> No
 
 
 def test_a_sibling_gives_up_a_question_that_the_first_process_does_not_answer(monkeypatch):
-    monkeypatch.setattr(dealing, "QUESTION_SECONDS_MAX", 0.05)
+    monkeypatch.setattr(load_balancing, "QUESTION_SECONDS_MAX", 0.05)
 
     async def main():
         place, asked = meeting_place(secrets.token_hex()), []
@@ -168,9 +172,9 @@ def test_a_sibling_gives_up_a_question_that_the_first_process_does_not_answer(mo
             asked.append(question)
             await asyncio.Event().wait()
 
-        answering = asyncio.create_task(dealing.answer_siblings(place, never))
+        answering = asyncio.create_task(load_balancing.answer_siblings(place, never))
         while not asked:
-            assert await dealing.ask_first(place, b"who?") == b""
+            assert await load_balancing.ask_first(place, b"who?") == b""
             await asyncio.sleep(0)
         answering.cancel()
 
