@@ -6,7 +6,7 @@ PYTHON ?= python
 SECONDS ?= 60
 
 # What a release must pass besides .ci/run, the quickest first. Each is a target of its own, too.
-RELEASE_CHECKS = fuzz-bolt fuzz differential restricted both-ways stored aged simulate life \
+RELEASE_CHECKS = fuzz-bolt fuzz tck drawn restricted simulate life \
 	conformance macos regression mutations slow lowest-ray-up
 
 .PHONY: help verify lint fix reference site test release-check release libraries referee nemesis \
@@ -72,9 +72,9 @@ libraries:
 	! command -v mvn || mvn -q -B -f tests/cluster/libraries/pom.xml \
 		dependency:copy-dependencies -DoutputDirectory=$(LIBRARIES)/java
 
-# Random queries, each planned and run in nine ways that must agree.
-differential:
-	$(PYTHON) -m tests.differential --seeds 1000
+drawn: SECONDS = 600
+drawn:  ## compare answers under drawn thresholds and states of the storage, for SECONDS from seed FIRST
+	$(PYTHON) -m tests.drawn --seconds $(SECONDS) --first $(FIRST)
 
 # Generated statements on this version and on the last two releases: none may start to fail, change
 # its answer, or become three times slower.
@@ -85,27 +85,10 @@ regression:
 restricted:
 	$(PYTHON) -m tests.differential.restricted --seeds 500
 
-# The TCK and the referee's statements by the operators and by generated functions, and the engine's
-# tests by the latter.
-both-ways:
+# The whole TCK, by the operators and by generated functions.
+tck:
 	$(PYTHON) -m tests.tck
 	$(PYTHON) -m tests.tck --generated
-	$(PYTHON) -m tests.referee.both_ways --seed $(SEED) --statements $(STATEMENTS)
-	$(PYTHON) -m pytest -q --generated tests/unit/graph/engine tests/unit/graph/algorithms
-
-# The engine's tests and the TCK on roots that are opened from blocks before each transaction. Left
-# out are two tests of what a root keeps between statements.
-stored:
-	$(PYTHON) -m pytest -q -p tests.stored_roots tests/unit/graph/engine \
-	    -k 'not reads_have_merged and not only_written_chunks_are_counted_again'
-	$(PYTHON) -m tests.stored_roots
-	$(PYTHON) -m pytest -q -p tests.sparse_cells \
-	    $(patsubst %,tests/unit/graph/engine/test_engine_%.py,writes procedures labels fulltext vector_indexes constraints)
-
-# The engine's tests and the TCK on packed roots whose ids lie far apart, beyond 2^40.
-aged:
-	$(PYTHON) -m pytest -q -p tests.aged_roots -m 'not slow' tests/unit/graph/engine
-	$(PYTHON) -m tests.aged_roots
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=

@@ -1,6 +1,8 @@
-"""Blocks in a dictionary: the sink and the source of the tests of stored roots."""
+"""A disk in memory: blocks for the tests of stored roots, and files for rows that spill."""
 
 from __future__ import annotations
+
+from weakref import WeakSet
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import PeekableExtent, Shared, block_name
@@ -63,3 +65,29 @@ class BlockStore:
         twin = open_root(self.write(root), self, shared=self.shared)
         twin.database = root.database
         return twin
+
+
+class File:
+    def __init__(self):
+        self.data = bytearray()
+        self.append, self.close = self.data.extend, self.data.clear
+
+    @property
+    def size_bytes(self):
+        return len(self.data)
+
+    def read(self, offset, size_bytes):
+        return bytes(self.data[offset : offset + size_bytes])
+
+
+class Files:
+    def __init__(self, room=True):
+        self.open, self.count, self.has_room = WeakSet(), 0, lambda _: room
+
+    def create(self):
+        self.open.add(file := File())
+        self.count += 1
+        return file
+
+    def size_bytes(self):
+        return sum(file.size_bytes for file in self.open)

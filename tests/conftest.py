@@ -9,11 +9,13 @@ from __future__ import annotations
 
 import faulthandler
 import gc
+import json
 import os
 import resource
 import runpy
 import signal
 import sys
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -46,11 +48,7 @@ STDERR = pytest.StashKey[int]()
 
 def pytest_addoption(parser):
     parser.addoption("--cores", type=int, help="use the defaults of a host with this many cores")
-    parser.addoption(
-        "--generated",
-        action="store_true",
-        help="in this process, run every statement by a generated function where there can be one",
-    )
+    parser.addoption("--settings", type=json.loads, help="of the engine, as JSON (tests/drawn)")
 
 
 def pytest_configure(config):
@@ -60,11 +58,11 @@ def pytest_configure(config):
         paths = filter(None, [str(folder), os.environ.get("PYTHONPATH")])
         os.environ.update(RAYFT_TEST_CORES=str(cores), PYTHONPATH=os.pathsep.join(paths))
         runpy.run_path(str(folder / "sitecustomize.py"))
-    if config.getoption("generated"):
-        from rayft.graph.cypher.codegen import ALWAYS
-        from rayft.graph.engine import Engine
+    if settings := config.getoption("settings"):
+        from tests.drawn.settings import applied
 
-        Engine.code_generation = ALWAYS
+        config.add_cleanup((stack := ExitStack()).close)
+        stack.enter_context(applied(settings))
 
 
 def pytest_collection():

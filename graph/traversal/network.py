@@ -45,8 +45,8 @@ class Network:
     """
 
     # A frontier within these limits counts as narrow, and is expanded in plain Python.
-    narrow_nodes_max = 20
-    narrow_entries_max = 600
+    narrow_nodes_max = 20  # drawn: 1..4
+    narrow_entries_max = 600  # drawn: 1..16
     narrow_depth_min = 0
     # The work of one call of ``incident``.
     node_work = 2_000
@@ -130,7 +130,7 @@ class SubgraphNetwork(Network):
     harmless.
     """
 
-    narrow_nodes_max = 32
+    narrow_nodes_max = 32  # drawn: 1..4
     node_work = 1_000
 
     def __init__(

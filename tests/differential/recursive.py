@@ -1,46 +1,14 @@
-"""Draws recursive questions, and compares their answers with those of listing all paths.
+"""Draws recursive questions for ``compare.py``, whose plain way lists all paths.
 
-The graphs are small, and have cycles, loops and parallel relationships. Their weights include
-zeros, negative numbers, nulls, a string, and integers that overflow. Floats are tenths, whose sums
-depend on their order, and often lie beside a bound. Only totals over many paths may be rounded
-differently.
-
-    python -m tests.differential.recursive FIRST_SEED LAST_SEED
+The graphs have cycles, loops and parallel relationships. Their weights include zeros, negative
+numbers, nulls, a string, and integers that overflow. Floats are tenths, whose sums depend on their
+order, and often lie beside a bound. Only totals over many paths may be rounded differently.
 """
 
 from __future__ import annotations
 
-import sys
-from collections import Counter
-from contextlib import ExitStack, contextmanager
-from random import Random
-from unittest.mock import patch
-
-from msgspec.structs import replace
-
-from rayft.graph.cypher.codegen import ALWAYS, NEVER
-from rayft.graph.cypher.operators.paths import blocks, lightest, reach
-from rayft.graph.cypher.operators.paths.methods import (
-    base,
-    best,
-    corridor,
-    cycles,
-    meetings,
-    nearby,
-    rival,
-    summary,
-)
-from rayft.graph.cypher.planner.matching import patterns
-from rayft.graph.cypher.rules import rewrite
-from rayft.graph.cypher.rules.paths import methods
-from rayft.graph.cypher.rules.paths import summaries as planned_summaries
-from rayft.graph.engine import Engine
-from rayft.graph.errors import GraphError
 from rayft.graph.privileges import privileges, restrictions_of
-from rayft.graph.traversal import breadth, components, formulas, summaries, waves
-from tests.differential.compare import always_counting, always_memoizing
-from tests.differential.divided import PARALLEL, ShuffledWorkers
-from tests.unit.graph.engine.engine_support import Graph, plain
+from tests.differential.compare import Statement
 
 WEIGHTS = {
     "w": [0, 1, 2, 3, 5],
@@ -245,55 +213,30 @@ ROUNDED_OTHERWISE = [
     *("sum(", "avg(", "2 * length(p)", "length(p) * 0.5", "s + s *", "coalesce(toFloat"),
     *("s = b.w", ") * b.", "+ reduce(s = 0, e IN r | s + e.w)", "* reduce("),
 ]
-# The functions that must each have answered in a run of many questions.
-METHODS = [
-    (best.BestPathsOperator, "_best"),
-    (best.BestPathsOperator, "_best_of_pairs"),
-    (best, "_after_length"),
-    (base, "shortest_subgraph"),
-    (breadth, "leading_to"),
-    (lightest.LightestSearch, "_nearest_first"),
-    (corridor.Corridor, "allows"),
-    (cycles.OnCycleOperator, "_on_cycles"),
-    (nearby.Surroundings, "route"),
-    (nearby.Surroundings, "within"),
-    (summaries, "propagate_in_waves"),
-    (reach.SharedEnd, "lengths"),
-    (summaries, "_of_tree"),
-    (summaries, "_propagated"),
-    (summaries, "best_of_walks"),
-    (formulas._Replay, "from_inputs"),
-    (formulas._Replay, "from_outputs"),
-    (rival.Rival, "_next_stage"),
-    (meetings, "meeting_nodes"),
-    (summary, "counted_steps"),
-    (summary, "steps_on_paths"),
-    (summary.PathSummaryOperator, "_decided_nearby"),
-]
 
 
 def drawn_graph(rng):
-    """Most relationships lead to a higher id."""
+    """Most relationships lead to a slightly higher id."""
 
     def properties(number):
         return {"id": number, **{key: rng.choice(values) for key, values in WEIGHTS.items()}}
 
-    count, back = rng.randint(5, 8), rng.choice([0, 0.15, 0.4])
+    count, back = rng.choice([5, 6, 7, 8, 20, 24]), rng.choice([0, 0.15, 0.4])
     links = []
     for number in range(count + 3):
-        ends = sorted(rng.sample(range(count), 2))
+        low = number * max(count - 8, 0) // (count + 2)
+        ends = sorted(rng.sample(range(count)[low : low + 8], 2))
         ends = rng.choice([ends[::-1], ends[::-1], ends[:1] * 2]) if rng.random() < back else ends
         links.append([*ends, "S" if number < 2 else "R", properties(number)])
-    graph = Graph("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
     nodes = [*map(properties, rng.sample(range(count), count))]
-    graph.run("UNWIND $nodes AS row CREATE (n:N) SET n = row", nodes=nodes)
-    graph.run(
+    for text in (
+        "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE",
+        "UNWIND $nodes AS row CREATE (n:N) SET n = row",
         "UNWIND $links AS l MATCH (a:N {id: l[0]}), (b:N {id: l[1]})"
         " CREATE (a)-[r:$(l[2])]->(b) SET r = l[3]",
-        links=links,
-    )
-    graph.run("MATCH (n:N {id: 3}) SET n:Secret")
-    return graph
+        "MATCH (n:N {id: 3}) SET n:Secret",
+    ):
+        yield Statement(text, {"nodes": nodes, "links": links}, is_kept=True)
 
 
 def drawn_question(rng):
@@ -326,106 +269,17 @@ def drawn_question(rng):
     return text.replace(" WHERE true AND", " WHERE").replace(" WHERE true", ""), parameters
 
 
-@contextmanager
-def eager_methods(seed, answered):
-    """Use the methods for few rows and few paths, too, and count their answers."""
-
-    def counting(name, function):
-        def counted(*arguments, **options):
-            result = function(*arguments, **options)
-            answered[name] += 1
-            return result
-
-        return counted
-
-    with ExitStack() as stack:
-        stack.enter_context(always_counting() if seed % 2 else always_memoizing())
-        for module, name, value in [
-            (base, "MANY_PATHS", 0 if seed % 4 else 2_000),
-            (blocks, "_MANY_TRAILS", 0),
-            (rival, "_FREE_WORK", 1 << 40 if seed % 4 else 0),
-            (components, "_SCIPY_SIZE_MIN", seed % 2 * 400),
-            (corridor, "_SEARCHES_MAX", 3),
-            (reach, "_SHARED_END_ROWS_MIN", 1),
-            (cycles, "_ROW_WORK", seed % 2 << 40),
-            (cycles, "_ROWS_MIN", 2),
-            (meetings, "_FEW_PATHS", 0 if seed % 4 else 64),
-            (best, "_RADII", (1, 2)),
-            (lightest, "_RADII", (0.5, 1)),
-            (nearby, "_NODE_WORK", bool(seed % 3) << 40),
-            (waves, "_WAVE_MOVES_MIN", seed % 3 // 2 * 128),
-            (planned_summaries, "_PATHS_MIN", 0),
-            (methods, "_MANY_ROWS", 0 if seed % 4 != 3 else 16),
-            (methods, "_FEW_PAIRS", 1_000),
-            (breadth, "_TRIMMED_NODES_MIN", 0),
-            (breadth, "_TRIMMING_WORK", 1 << 20),
-            (summary, "_NODES_PER_END", 2),
-            (summary, "_SHARING_ROWS_MIN", 1),
-            *[(owner, name, counting(name, getattr(owner, name))) for owner, name in METHODS],
-        ]:
-            stack.enter_context(patch.object(module, name, value))
-        yield
-
-
-def _answers(graph, questions, policy, seed):
-    if seed % 5 == 4:  # a user who sees neither one node nor the type S
-        denied = privileges("TRAVERSE", labels=["Secret"], types=["S"], denied=True)
-        restrictions = restrictions_of(privileges("ALL") | denied)
-        graph.limits = replace(graph.limits, restrictions=restrictions)
-    graph.engine = Engine()
-    graph.engine.code_generation = policy
-    for text, parameters in questions:
-        try:
-            rows = plain(graph.run(text, **parameters))
-        except GraphError as error:
-            yield error
-        else:
-            # Which of two equal numbers, such as 1 and 1.0, is the least is not defined.
-            has_ties = any(key in text for key in (".mixed", ".real", ".chance"))
-            is_rough = any(word in text.replace("coll.sum(", "") for word in ROUNDED_OTHERWISE)
-            yield sorted(repr(_rounded(row, has_ties, is_rough)) for row in rows)
-
-
-def _rounded(value, as_float, is_rough):
-    if isinstance(value, list):
-        return [_rounded(item, as_float, is_rough) for item in value]
-    if type(value) is not float and not (as_float and type(value) is int):
-        return value
-    return (float(f"{round(value, 12):.11g}") if is_rough else value) + 0.0
-
-
-def differences(seed, count, answered):
-    """Yield the questions of a seed whose answers differ from those of the listing."""
-    rng = Random(seed)
-    graph, questions = drawn_graph(rng), [drawn_question(rng) for _ in range(count)]
-    without_corridor = patch.object(blocks, "_MANY_TRAILS", 1 << 62)
-    as_written = patch.object(patterns, "with_acyclic_modes", lambda *match: match)
-    with patch.dict(rewrite.RULES, path_methods=lambda plan, _: plan), without_corridor, as_written:
-        listed = [*_answers(graph, questions, NEVER, seed)]
-    with eager_methods(seed, answered):
-        graph = graph.fork(3 if seed % 3 == 2 else 2048)
-        if seed % 5 == 1:
-            graph.limits = ShuffledWorkers(graph.root, seed=seed).within(graph.limits)
-            questions = [(PARALLEL + text, parameters) for text, parameters in questions]
-        answers = _answers(graph, questions, ALWAYS if seed % 7 == 6 else NEVER, seed)
-        for question, expected in zip(questions, listed, strict=True):
-            try:
-                found = next(answers)
-            except Exception as error:
-                raise AssertionError(f"seed {seed}: {question}") from error
-            if isinstance(expected, GraphError):
-                assert "Syntax" not in expected.code, (question, expected)
-                # A LIMIT, a condition or EXISTS may spare the row that fails.
-                may_spare = any(word in question[0] for word in ("LIMIT", "WHERE"))
-                if isinstance(found, GraphError) or may_spare:
-                    continue
-            if found != expected:
-                yield f"seed {seed}: {question}\n  listed {expected!r:.300}\n  found {found!r:.300}"
-
-
-if __name__ == "__main__":
-    calls = Counter()
-    for number in range(int(sys.argv[1]), int(sys.argv[2]) + 1):
-        for difference in differences(number, 40, calls):
-            print(difference, flush=True)
-    print(dict(calls))
+def recursive(rng):
+    denied = privileges("TRAVERSE", labels=["Secret"], types=["S"], denied=True)
+    restrictions = restrictions_of(privileges("ALL") | denied) if rng.random() < 0.2 else None
+    yield from drawn_graph(rng)
+    for text, parameters in [drawn_question(rng) for _ in range(30)]:
+        yield Statement(
+            text,
+            parameters,
+            restrictions=restrictions,
+            is_rounded=any(word in text.replace("coll.sum(", "") for word in ROUNDED_OTHERWISE),
+            has_ties=any(key in text for key in (".mixed", ".real", ".chance", ".signed")),
+            may_fail=True,
+            may_spare="LIMIT" in text or "WHERE" in text,
+        )

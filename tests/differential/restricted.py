@@ -36,18 +36,12 @@ from rayft.graph.values import Node, Path, Relationship
 from tests.differential.compare import _INDEXES, _NOW, Difference
 from tests.differential.ordered import SORTED, ordered_read
 from tests.differential.queries import Maker
-from tests.differential.restricted_statements import PROCEDURES, call_of, formed
+from tests.differential.restricted_statements import PROCEDURES, SEARCH_INDEXES, call_of, formed
 from tests.differential.shapes import shaped
 
 __all__ = ["check_seed"]
 
 _FORBIDDEN = "Neo.ClientError.Security.Forbidden"
-_SEARCHED = (
-    "CREATE FULLTEXT INDEX texts FOR (n:A|B) ON EACH [n.t, n.s]",
-    "CREATE TEXT INDEX all_texts ON :C",
-    "CREATE FULLTEXT INDEX notes FOR ()-[r:R|S]-() ON EACH [r.t]",
-    "CREATE VECTOR INDEX vectors FOR (n:B) ON (n.v)",
-)
 _WORDS = ("red", "green", "blue", "grey")
 # Measured, and so different in each run.
 _TIMES = ("time", "Time", "Memory", "GlobalMemory", "string-representation")
@@ -187,11 +181,14 @@ def _random_graph(random: Random) -> Root:
 
 
 def _everything(root: Root) -> tuple[list[Node], list[Relationship]]:
-    nodes, relationships = (
-        root.scan_nodes(None, 0, 1 << 30),
-        root.scan_relationships(None, 0, 1 << 30),
-    )
-    return root.nodes(nodes[0]), root.relationships(relationships[0])
+    def scanned(scan, read):
+        start = 0
+        while start is not None:
+            ids, start = scan(None, start, 1 << 30)
+            yield from read(ids)
+
+    nodes = [*scanned(root.scan_nodes, root.nodes)]
+    return nodes, [*scanned(root.scan_relationships, root.relationships)]
 
 
 def _without_hidden(root: Root, grants: list[Grant]) -> Root:
@@ -415,7 +412,7 @@ def check_seed(
     restrictions = _restrictions(grants)
     engine, other = Engine(), Engine()
     engine.code_generation = other.code_generation = random.choice((ALWAYS, NEVER))
-    schema = [*_SEARCHED, *(_INDEXES if random.random() < 0.6 else ())]
+    schema = [*SEARCH_INDEXES, *(_INDEXES if random.random() < 0.6 else ())]
     schema += ["CREATE POINT INDEX FOR (n:A) ON (n.p)"]
     root = _with_schema(other, bare, schema)
     copy = _with_schema(other, _without_hidden(bare, grants), schema)
@@ -435,7 +432,7 @@ def check_seed(
             kinds[_judge(grants, root, wanted, got)] += 1
         except Difference as difference:
             shown = [grant for grant in grants if grant != Grant(grant.action)]
-            raise Difference(f"seed {seed}: {shown}\n  {texts}\n{difference}") from None
+            raise Difference(f"seed {seed}: {shown}\n  {texts}\n{difference}", texts) from None
     assert digest(root) == before, "a transaction has changed the root that it was forked from"
     return kinds
 

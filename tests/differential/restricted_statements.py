@@ -14,8 +14,14 @@ from rayft.graph.engine import Engine
 from rayft.graph.gds.adapters import GDS_ALGORITHMS
 from rayft.graph.rights import Right
 
-__all__ = ["PROCEDURES", "call_of", "formed"]
+__all__ = ["PROCEDURES", "SEARCH_INDEXES", "call_of", "formed"]
 
+SEARCH_INDEXES = (
+    "CREATE FULLTEXT INDEX texts FOR (n:A|B) ON EACH [n.t, n.s]",
+    "CREATE TEXT INDEX all_texts ON :C",
+    "CREATE FULLTEXT INDEX notes FOR ()-[r:R|S]-() ON EACH [r.t]",
+    "CREATE VECTOR INDEX vectors FOR (n:B) ON (n.v)",
+)
 _TEXTS: dict[str, tuple[str, ...]] = {
     "l": ("A", "B", "C"),
     "L": (":A", ":B", ":C", ""),
@@ -151,10 +157,10 @@ PROCEDURES = {
 }
 
 
-def formed(random: Random, text: str) -> str:
+def formed(random: Random, text: str, texts=_TEXTS) -> str:
     """``text`` with each ``<name>`` replaced by a random text of that name."""
     while _NAME.search(text):
-        text = _NAME.sub(lambda found: random.choice(_TEXTS[found[1]]), text)
+        text = _NAME.sub(lambda found: random.choice(texts[found[1]]), text)
     return text
 
 

@@ -12,17 +12,44 @@ from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.functions import aggregates
 from rayft.graph.cypher.rules import division
 from rayft.graph.cypher.statements import division as choice
-from rayft.graph.engine import QueryLimits, Transaction
-from rayft.graph.storage.store import Root
-from tests.differential.compare import _INDEXES, _NOW, Difference, Way, _engine_of
-from tests.differential.counted import _changed, _Maker, _named, _random_graph
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.storage.store import IdAllocator, Root
+from tests.differential.compare import _INDEXES, _NOW, Difference
+from tests.differential.counted import _Maker, _named
 from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.differential.restricted import _random_grants, _restrictions
+from tests.drawn.settings import COUNTING, applied
+from tests.drawn.thresholds import extremes
 
 pytestmark = pytest.mark.extended
 
-WAYS = (Way("listed"), Way("counted", counted=True), Way("indexes", indexes=True, chunk_rows=3))
 UNIQUE = tuple(f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.u IS UNIQUE" for label in "AB")
+
+
+def _random_graph(random: Random) -> str:
+    count, parts = random.randint(3, 7), []
+    for number in range(count):
+        labels = "".join(f":{label}" for label in "ABC" if random.random() < 0.7)
+        k, s = random.choice(("null", 0, 1, 2, 2)), random.choice(("null", "'a'", "'b'"))
+        parts.append(f"(n{number}{labels} {{i: {number}, k: {k}, s: {s}}})")
+    has_loops = random.random() < 0.7  # without any, a pattern has other terms
+    for _ in range(random.randint(count, 2 * count + 2)):
+        a, b, w = random.randrange(count), random.randrange(count), random.randint(0, 3)
+        b = b if has_loops or a != b else (a + 1) % count
+        parts.append(f"(n{a})-[:{random.choice('RRS')} {{w: {w}}}]->(n{b})")
+    return f"CREATE {', '.join(parts)}"
+
+
+def _changed(root, texts):
+    engine, ids = Engine(), IdAllocator(root.next_node_id, root.next_relationship_id)
+    transaction = Transaction(engine, root.fork(), ids, now=_NOW, random=Random(0), explicit=True)
+    for text in texts:
+        transaction.run(engine.prepare(text)).rows()
+    return transaction.root
+
+
+def _way(random):
+    return random.choice(({}, extremes(*COUNTING), {"indexes": True, "chunk_rows": 3}))
 
 
 def _statement(random):
@@ -61,18 +88,18 @@ def check_seed(seed):
     root = _changed(_changed(Root.empty(), (_random_graph(random), numbered)), UNIQUE)
     roots = {False: root, True: _changed(root, _INDEXES)}
     for text in [_statement(random) for _ in range(10)]:
-        way = random.choice(WAYS)
-        root, limits = roots[way.indexes], QueryLimits(chunk_rows=way.chunk_rows)
+        way, engine = _way(random), Engine()
+        root, limits = roots["indexes" in way], QueryLimits(chunk_rows=way.get("chunk_rows", 2048))
         if random.random() < 0.3:
             restrictions = _restrictions(_random_grants(random))
-            limits = QueryLimits(chunk_rows=way.chunk_rows, restrictions=restrictions)
-        with _engine_of(way, seed) as engine:
+            limits = QueryLimits(chunk_rows=way.get("chunk_rows", 2048), restrictions=restrictions)
+        with applied(way):
             whole, _ = _answer(engine, root, text, limits)
             asked = f"{PARALLEL}PROFILE {text}"
             workers = ShuffledWorkers(root, seed=seed)
             found, plan = _answer(engine, root, asked, workers.within(limits))
         if found != whole:
-            raise Difference(f"seed {seed}, {way.name}:\n  {text}\n  {whole}\n  {found}")
+            raise Difference(f"seed {seed}, {way}:\n  {text}\n  {whole}\n  {found}")
         kinds[plan["args"]["runtime"]] += bool(whole)
         kinds.update(workers.done)
     return kinds
@@ -92,18 +119,18 @@ def check_order(seed):
     for text in [_statement(random) for _ in range(10)]:
         text = text.replace("size(collect(", "(collect(")
         text = re.sub(r"(ORDER BY c0 \w+), c1 \w+", r"\1", text) if random.random() < 0.5 else text
-        way = random.choice(WAYS)
-        root, limits = roots[way.indexes], QueryLimits(chunk_rows=way.chunk_rows)
+        way, engine = _way(random), Engine()
+        root, limits = roots["indexes" in way], QueryLimits(chunk_rows=way.get("chunk_rows", 2048))
         workers, answers = ShuffledWorkers(root, seed=seed), []
         workers.step = 10
-        with _engine_of(way, seed) as engine:
+        with applied(way):
             for _ in range(2):
                 own = {"now": _NOW, "random": Random(0), "limits": workers.within(limits)}
                 work = Transaction(engine, root, None, read_only=True, **own)
                 work.code_generation = NEVER
                 answers.append(repr(work.run(engine.prepare(text)).rows()))
         if answers[0] != answers[1]:
-            raise Difference(f"seed {seed}, {way.name}:\n  {text}\n  " + "\n  ".join(answers))
+            raise Difference(f"seed {seed}, {way}:\n  {text}\n  " + "\n  ".join(answers))
         count += bool(workers.done)
     return count
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from dataclasses import replace
 from importlib import import_module
 from pathlib import Path
@@ -30,11 +29,11 @@ from tests.differential.respellings import (
     with_keyword_names,
     without_names,
 )
-from tests.tck.__main__ import DEFAULT_FOLDER
+from tests.tck.__main__ import FOLDER
 from tests.tck.features import read_feature
 
 _TOP = Path(__file__).parents[2]
-_FEATURES = Path(os.environ.get("RAYFT_TCK", DEFAULT_FOLDER)) / "features"
+_FEATURES = FOLDER / "features"
 _SEEDS = [
     pytest.param(0, marks=pytest.mark.extended),
     *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2, 3)),

@@ -18,8 +18,9 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 from tests.block_store import BlockStore
+from tests.drawn.settings import sparse_cells
+from tests.drawn.thresholds import change
 from tests.growth.steps import cost_of
-from tests.sparse_cells import prefer_sparse_cells
 
 NODES, SMALL, LARGE = 120, 10, 30_000
 # All limits on bytes are lowered to this, so that a few megabytes are many portions.
@@ -47,7 +48,7 @@ def stored(size: int, pad: str = "x") -> Root:
 @pytest.fixture(params=["dense", "sparse"], autouse=True)
 def small_portions(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "sparse":
-        prefer_sparse_cells(monkeypatch, 512)
+        change(monkeypatch, sparse_cells(512))
     monkeypatch.setattr(DECODED, "bytes_max", PORTION)
     for name in (
         "cells.portions.PORTION_BYTES",

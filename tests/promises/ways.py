@@ -35,7 +35,7 @@ from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.parts import PartRun
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.traversal import cheapest
-from tests.differential.compare import always_counting
+from tests.drawn.settings import always_counting
 from tests.promises.server import WAIT_SECONDS, Server
 from tests.unit.graph.traversal.search_methods import forced
 

@@ -35,7 +35,7 @@ from tests.tck.databases import Database, EngineDatabase, Skipped
 from tests.tck.features import Scenario, read_corrections, read_feature
 from tests.tck.runner import Failed, run_scenario
 
-DEFAULT_FOLDER = "../shared/tck"
+FOLDER = Path(os.environ.get("RAYFT_TCK", "../shared/tck"))
 # The scenarios that Rayft does not follow on purpose, and why.
 DIFFERENCES = {"[5] Fail for `size()` on paths": "a path has a size, as in Memgraph"}
 
@@ -74,7 +74,7 @@ def main(arguments: list[str]) -> int:
     folders = [Path(word) for word in arguments if Path(word).is_dir()]
     patterns = [word for word in arguments if not Path(word).is_dir()]
     if not folders:
-        folders = [Path(os.environ.get("RAYFT_TCK", DEFAULT_FOLDER))]
+        folders = [FOLDER]
     if not address:
         return _run(folders, patterns, EngineDatabase(policy))
     with _cluster(address) as database:
@@ -102,7 +102,7 @@ def _cluster(address: str) -> Iterator[Database]:
 
 def _run(folders: list[Path], patterns: list[str], database: Database) -> int:
     counts = _Counts()
-    for scenario, graphs, correction in _scenarios(folders):
+    for scenario, graphs, correction in scenarios_in(folders):
         shown = f"{scenario.feature} | {scenario.name}"
         if patterns and not any(pattern in shown for pattern in patterns):
             continue
@@ -110,9 +110,7 @@ def _run(folders: list[Path], patterns: list[str], database: Database) -> int:
         try:
             if scenario.name in DIFFERENCES:
                 raise Skipped(DIFFERENCES[scenario.name])
-            problem = _attempt(scenario, graphs, database)
-            if problem is not None and correction is not None:
-                problem = _attempt(scenario.corrected(*correction), graphs, database)
+            problem = problem_of(scenario, graphs, correction, database)
         except Skipped as reason:
             counts.skipped[str(reason)] += 1
             continue
@@ -125,7 +123,7 @@ def _run(folders: list[Path], patterns: list[str], database: Database) -> int:
     return 1 if counts.failed else 0
 
 
-def _scenarios(folders: list[Path]) -> Iterator[tuple[Scenario, Path, tuple[str, str] | None]]:
+def scenarios_in(folders: list[Path]) -> Iterator[tuple[Scenario, Path, tuple[str, str] | None]]:
     """Scenarios with the folder of their graphs, and their correction if they have one."""
     for folder in map(Path.resolve, folders):
         home = next((f for f in (folder, *folder.parents) if (f / "graphs").is_dir()), folder)
@@ -133,11 +131,20 @@ def _scenarios(folders: list[Path]) -> Iterator[tuple[Scenario, Path, tuple[str,
         corrections = read_corrections(home / "corrections.txt")
         graphs = home / "graphs"
         if not graphs.is_dir():
-            graphs = Path(os.environ.get("RAYFT_TCK", DEFAULT_FOLDER)) / "graphs"
+            graphs = FOLDER / "graphs"
         for path in sorted((features if folder == home else folder).rglob("*.feature")):
             root = features if features in path.parents else folder
             for scenario in read_feature(path, root):
                 yield scenario, graphs, corrections.get((scenario.feature, scenario.name))
+
+
+def problem_of(
+    scenario: Scenario, graphs: Path, correction: tuple[str, str] | None, database: Database
+) -> str | None:
+    problem = _attempt(scenario, graphs, database)
+    if problem is not None and correction is not None:
+        return _attempt(scenario.corrected(*correction), graphs, database)
+    return problem
 
 
 def _attempt(scenario: Scenario, graphs: Path, database: Database) -> str | None:

@@ -33,7 +33,7 @@ _ROWS_MIN = 32  # drawn: 1..4
 # The old values of a column are read only if at least half of so many rows are unchanged.
 _SAMPLE_ROWS = 16  # drawn: 1..4
 # Up to this many rows, reading all costs little more than reading a sample.
-_UNSAMPLED_ROWS_MAX = 128  # drawn: 0..16
+_UNSAMPLED_ROWS_MAX = 128  # drawn: 16..32
 
 
 def without_unchanged(

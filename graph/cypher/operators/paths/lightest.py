@@ -39,7 +39,8 @@ _BLOCK_ROWS = 8192  # drawn: 1..16
 # The estimated work of SciPy's Dijkstra search, per node and adjacency entry of a subgraph.
 _DIJKSTRA_WORK = 20  # drawn: 0..1e6
 # Below a LIMIT, the cost radii of the first searches, in multiples of the heaviest first step.
-_RADII = (8, 32)
+_FIRST_RADIUS = 8.0  # drawn: 0.5..2
+_RADII = (_FIRST_RADIUS, 4 * _FIRST_RADIUS)
 _INTEGER_LIMIT = 2.0**63
 # A search goes beyond a filter's limit on the total by this fraction, which exceeds any rounding.
 _MARGIN = 1e-9

@@ -79,7 +79,7 @@ class Graph:
         return raised.value
 
     def node_ids(self) -> list[int]:
-        """The ids of all nodes, ascending. Under ``make aged`` they are not 0, 1, 2 and so on."""
+        """The ids of all nodes, ascending. In an aged graph they are not 0, 1, 2 and so on."""
         return self.fork().column("MATCH (n) RETURN id(n) ORDER BY id(n)")
 
     def relationship_ids(self) -> list[int]:

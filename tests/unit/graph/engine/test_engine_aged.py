@@ -7,7 +7,7 @@ from rayft.graph.algorithms.neighbours import Neighbours
 from rayft.graph.algorithms.sampling import random_walks
 from rayft.graph.cypher.operators.expand import _by_runs
 from rayft.graph.storage.write_set import WriteSet
-from tests.aged_roots import FIRST_ID, age_roots
+from tests.drawn.settings import FIRST_ID, applied
 from tests.unit.graph.algorithms.test_sampling import UNLIMITED
 
 SCRIPT = (
@@ -47,11 +47,11 @@ def answers(graph):
     return [*found, root.node_property(walks.ravel(), "i").to_list(), len(sample)]
 
 
-def test_an_aged_graph_answers_like_a_young_one(monkeypatch):
+def test_an_aged_graph_answers_like_a_young_one():
     expected = answers(Graph(*SCRIPT))
-    age_roots(monkeypatch)
-    graph = Graph(*SCRIPT)
-    assert answers(graph) == expected and all(expected)
+    with applied({"aged": True, "storage.writes.repacking._RUN_CHUNKS_MIN": 2}):
+        graph = Graph(*SCRIPT)
+        assert answers(graph) == expected and all(expected)
     assert graph.root.has_packs and graph.value("MATCH (n) RETURN min(id(n))") >= FIRST_ID
 
 

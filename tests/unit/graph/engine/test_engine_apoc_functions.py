@@ -13,6 +13,8 @@ from msgspec.structs import replace
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.drawn
+
 
 def test_functions() -> None:
     graph, wrong = Graph(), []

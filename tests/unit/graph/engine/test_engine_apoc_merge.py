@@ -7,6 +7,8 @@ from engine_support import Graph
 
 from rayft.graph.errors import GraphError
 
+pytestmark = pytest.mark.drawn
+
 
 def test_nodes_and_relationships() -> None:
     graph = Graph()

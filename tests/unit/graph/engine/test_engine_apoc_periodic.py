@@ -10,6 +10,8 @@ from engine_support import Graph
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.drawn
+
 MAKE = (
     "CALL apoc.periodic.iterate('UNWIND range(1, $k) AS i RETURN *', 'CREATE (:Z {i: i})',"
     " {batchSize: 2, params: {k: k}})"

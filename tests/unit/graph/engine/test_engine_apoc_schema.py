@@ -7,6 +7,8 @@ from engine_support import Graph
 
 from rayft.graph.errors import SchemaError
 
+pytestmark = pytest.mark.drawn
+
 
 @pytest.fixture
 def people() -> Graph:

@@ -13,6 +13,8 @@ from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set import Counters
 
+pytestmark = pytest.mark.drawn
+
 # No whole statement is generated, so that the operators run, and hand on pieces of their rows.
 _PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
 _SCHEMA = (

@@ -10,6 +10,8 @@ from engine_support import Graph
 from rayft.graph.errors import ConstraintError, CypherError, RequiredPropertyError, SchemaError
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.drawn
+
 VALIDATION = "Neo.ClientError.Schema.ConstraintValidationFailed"
 CREATION = "Neo.DatabaseError.Schema.ConstraintCreationFailed"
 

@@ -28,7 +28,7 @@ from rayft.graph.errors import CypherTypeError, LimitError
 from rayft.graph.storage.adjacency import matrix_between, topology
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import numbered
-from tests.differential.compare import always_counting
+from tests.drawn.settings import always_counting
 from tests.unit.graph.engine.engine_support import Graph
 
 HUB = 2_000  # its nodes on either side

@@ -11,6 +11,8 @@ from rayft.graph.cypher.parser.clauses import columns
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.errors import GraphError
 
+pytestmark = pytest.mark.drawn
+
 ANSWERS: list[tuple[str, list[dict[str, Any]]]] = [
     (
         "MATCH (n:A) RETURN n IS LABELED A|B AS x, n IS NOT LABELED A AS y",

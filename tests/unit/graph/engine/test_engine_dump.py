@@ -15,6 +15,8 @@ from pytz import timezone
 from rayft.graph.errors import LimitError
 from rayft.graph.values.number_vectors import NumberVector
 
+pytestmark = pytest.mark.drawn
+
 PROPERTIES = {
     "text": "quotes \" ' ` \\ and\n\x00\u2028 😀",
     "empty": "",

@@ -8,6 +8,8 @@ from neo4j.time import DateTime
 
 from rayft.graph.errors import CypherTypeError
 
+pytestmark = pytest.mark.drawn
+
 
 def test_in_whole_queries():
     graph = Graph("CREATE (:A {x: 1}), (:A {x: 'a'}), (:A {x: 7}), (:A)")

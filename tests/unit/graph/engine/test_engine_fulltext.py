@@ -13,6 +13,8 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.search import fulltext
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
+pytestmark = pytest.mark.drawn
+
 INDEX = "CREATE FULLTEXT INDEX i FOR (n:F|G) ON EACH [n.t, n.u]"
 ASK = "CALL db.index.fulltext.queryNodes('i', $q, $o) YIELD node, score RETURN node.id, score"
 FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"

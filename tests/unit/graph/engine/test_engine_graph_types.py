@@ -15,6 +15,8 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 
+pytestmark = pytest.mark.drawn
+
 ALTER, SHOW = "ALTER CURRENT GRAPH TYPE", "SHOW CURRENT GRAPH TYPE"
 TRACKER = f"""{ALTER} SET {{
   (:Owner)-[:MAINTAINS => {{since :: DATE}}]->(p),

@@ -12,6 +12,8 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import CypherArgumentError, CypherError, GraphError, LimitError
 from rayft.graph.in_transactions import BatchedStatement
 
+pytestmark = pytest.mark.drawn
+
 _BATCH = "UNWIND $values AS x CALL (x) { CREATE (n:N {v: 6 / x}) RETURN n } IN TRANSACTIONS"
 _STATUS = "RETURN x, n.v, s.started, s.committed, s.errorMessage IS NULL AS fine"
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import pytest
 from engine_support import Graph, answer_to
 
+pytestmark = pytest.mark.drawn
+
 
 @pytest.mark.extended
 def test_cognee() -> None:

@@ -9,6 +9,8 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 
+pytestmark = pytest.mark.drawn
+
 
 @pytest.mark.parametrize("name", ["नाम", "ชื่อ", "cafe\u0301", "price€", "my$name", "a‿b", "limits$"])
 def test_a_name_may_have_accents_vowel_signs_and_currencies(name):

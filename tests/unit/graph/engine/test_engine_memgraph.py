@@ -9,6 +9,8 @@ from engine_support import Graph, plain
 
 from rayft.graph.errors import CypherSyntaxError
 
+pytestmark = pytest.mark.drawn
+
 QUERIES: list[tuple[str, Any]] = [
     ("USING INDEX :L(a) MATCH (n:L {a: 1}) RETURN n.a", [[1]]),
     ("USING INDEX :L(a, b), :L MATCH (n:L {a: 1}) RETURN n.a", [[1]]),

@@ -6,6 +6,7 @@ code of an error. ``NEW GRAPH`` begins with an empty one.
 
 from __future__ import annotations
 
+import pytest
 from engine_support import Graph, answer_to, lines
 
 from rayft.graph.cypher.functions.definition import Function
@@ -13,6 +14,8 @@ from rayft.graph.cypher.functions.registry import known_names
 from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
 from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
+
+pytestmark = pytest.mark.drawn
 
 
 def test_statements() -> None:

@@ -14,6 +14,8 @@ from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.drawn
+
 _DUMP = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 
 

@@ -9,6 +9,8 @@ from engine_support import Graph
 
 from rayft.graph.errors import GraphError
 
+pytestmark = pytest.mark.drawn
+
 AB = "CREATE (:A {a: 1, b: 2})"
 Answer = tuple[str, str, list[dict[str, Any]]]
 

@@ -23,6 +23,8 @@ from rayft.graph.storage.index.sort_keys import sort_key
 from rayft.graph.storage.writes.growth import graph_bytes, growth_bytes
 from rayft.graph.values.semantics import order_key
 
+pytestmark = pytest.mark.drawn
+
 _ENGINES = {"operators": Engine(), "generated": Engine()}
 _ENGINES["operators"].code_generation, _ENGINES["generated"].code_generation = NEVER, ALWAYS
 NESTED = [

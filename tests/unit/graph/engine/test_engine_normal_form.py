@@ -13,7 +13,7 @@ from rayft.graph.errors import CypherTypeError, GraphError
 from rayft.graph.privileges import Restrictions, privileges
 from rayft.graph.restricted.view import RestrictedRoot
 from tests.block_store import BlockStore
-from tests.differential.compare import always_counting, always_memoizing
+from tests.drawn.settings import always_counting, always_memoizing
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from rayft.graph.cypher.operators.counting.room import CannotCountError
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import LimitError
-from tests.differential.compare import always_counting
+from tests.drawn.settings import always_counting
 from tests.unit.graph.engine.engine_support import Graph
 
 pytestmark = pytest.mark.usefixtures("operators_only")

@@ -20,6 +20,8 @@ from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Dele
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
+pytestmark = pytest.mark.drawn
+
 
 def _count(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     """Numbers below ``limit`` in pieces, with the nodes at these positions."""

@@ -9,6 +9,8 @@ from engine_support import Graph
 
 from rayft.graph.values import Node
 
+pytestmark = pytest.mark.drawn
+
 _SCRIPT = """
 CREATE (ann:Person {name: 'Ann', age: 30}), (bob:Person {name: 'Bob', age: 25}),
        (cat:Person:Admin {name: 'Cat', age: 41}), (dan:Person {name: 'Dan'}),

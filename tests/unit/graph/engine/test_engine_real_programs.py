@@ -10,6 +10,8 @@ from engine_support import Graph, answer_to
 from rayft.graph.cypher.functions.registry import descriptions
 from rayft.graph.errors import GraphError
 
+pytestmark = pytest.mark.drawn
+
 BTREE, LUCENE = "native-btree-1.0", "lucene+native-3.0"
 
 

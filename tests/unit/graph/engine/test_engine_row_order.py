@@ -11,6 +11,8 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 
+pytestmark = pytest.mark.drawn
+
 _WAYS = pytest.mark.parametrize("way", [NEVER, ALWAYS], ids=["operators", "generated"])
 
 

@@ -21,7 +21,7 @@ from rayft.graph.cypher.plan.walk import bottom_up
 from rayft.graph.cypher.rules import ends, rewrite
 from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
-from tests.differential.compare import always_counting, always_memoizing
+from tests.drawn.settings import always_counting, always_memoizing
 
 # Each stands for @ in the statements. The first is stable, and must not keep a rule from applying.
 VALUES = (

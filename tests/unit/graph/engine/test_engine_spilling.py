@@ -6,7 +6,6 @@ import re
 import tracemalloc
 from queue import Queue
 from random import Random
-from weakref import WeakSet
 
 import pytest
 
@@ -19,36 +18,10 @@ from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.storage.cells.stored_values import DECODED, CacheShare
 from rayft.graph.values.vector import Kind, Vector
-from tests.block_store import BlockStore
+from tests.block_store import BlockStore, File, Files
 from tests.unit.graph.engine.engine_support import Graph
 
 MIB = 1 << 20
-
-
-class File:
-    def __init__(self):
-        self.data = bytearray()
-        self.append, self.close = self.data.extend, self.data.clear
-
-    @property
-    def size_bytes(self):
-        return len(self.data)
-
-    def read(self, offset, size_bytes):
-        return bytes(self.data[offset : offset + size_bytes])
-
-
-class Files:
-    def __init__(self, room=True):
-        self.open, self.count, self.has_room = WeakSet(), 0, lambda _: room
-
-    def create(self):
-        self.open.add(file := File())
-        self.count += 1
-        return file
-
-    def size_bytes(self):
-        return sum(file.size_bytes for file in self.open)
 
 
 def limited(graph, files, memory=MIB, disk=1 << 30, chunk_rows=1024, **more):

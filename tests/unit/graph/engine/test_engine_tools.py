@@ -9,6 +9,8 @@ from engine_support import Graph
 
 from rayft.graph.errors import GraphError
 
+pytestmark = pytest.mark.drawn
+
 UUID = "12345678-9abc-def0-1234-56789abcdef0"
 
 

@@ -24,6 +24,8 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import IdAllocator
 from rayft.graph.values.temporal.values import epoch_nanos
 
+pytestmark = pytest.mark.drawn
+
 
 def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:
     graph = Graph("CREATE (:A {x: 1})")

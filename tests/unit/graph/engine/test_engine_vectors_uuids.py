@@ -14,6 +14,8 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.number_vectors import COORDINATE_TYPES
 
+pytestmark = pytest.mark.drawn
+
 TEXT = "550e8400-e29b-41d4-a716-446655440000"
 
 

@@ -10,6 +10,8 @@ from engine_support import Graph
 from rayft.graph.errors import ConstraintError, CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.storage.digest import digest
 
+pytestmark = pytest.mark.drawn
+
 _ALL = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 _TIES = "MATCH (a)-[r]->(b) RETURN id(a), type(r), properties(r), id(b) ORDER BY id(r)"
 

@@ -22,7 +22,8 @@ from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import open_root
 from rayft.graph.storage.write_set import WriteSet
 from tests.block_store import BlockStore, Held
-from tests.sparse_cells import prefer_sparse_cells
+from tests.drawn.settings import sparse_cells
+from tests.drawn.thresholds import change
 
 ENGINE = Engine()
 CREATE = "CREATE (:P:L1 {id: -1, name: 'new', rare1: 'new', unknown: 1})"
@@ -42,7 +43,7 @@ def run(root: Root, text: str) -> Transaction:
 @pytest.fixture
 def opened(monkeypatch: pytest.MonkeyPatch) -> Callable[[], Root]:
     """Opens a graph that has blocks of every kind, none of which has been read."""
-    prefer_sparse_cells(monkeypatch, 100)
+    change(monkeypatch, sparse_cells(100))
     monkeypatch.setattr(chunks, "_LONE_CELLS_MAX", 2)
     monkeypatch.setattr(heaps, "_UNHASHED_MAX", 10)
     root, store = Root.empty(), BlockStore()

@@ -1,7 +1,7 @@
 """The storage against the naive model, over random histories of writes, forks and checkpoints.
 
 The thresholds (tail of an adjacency group, debt before a flat form, garbage before a sweep) are
-made tiny here, so that short histories pass through merges, flat forms and sweeps; ids jump so
+drawn here, so that short histories pass through merges, flat forms and sweeps; ids jump so
 that chunks and holes occur.
 """
 
@@ -27,23 +27,17 @@ from storage_model import Model, assert_same
 
 from rayft.graph.branches.diff import diff
 from rayft.graph.errors import ConflictError, ConstraintError
-from rayft.graph.storage import schema
-from rayft.graph.storage.adjacency import groups, lists
-from rayft.graph.storage.base import forked_dict, names
-from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.digest import digest, quick_digest
-from rayft.graph.storage.index import search_entries, segments, sorted_entries
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import LEGACY_VERSION, VERSION, adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.storage.writes.repacking import pack_chunks
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
-from tests.sparse_cells import prefer_sparse_cells
+from tests.drawn.thresholds import change, drawn
 
 VALUES = st.one_of(
     st.none(),
@@ -88,27 +82,6 @@ class StorageMachine(RuleBasedStateMachine):
     def __init__(self) -> None:
         super().__init__()
         self.patch = pytest.MonkeyPatch()
-        self.patch.setattr(schema, "_FEW_RULES", 1)
-        self.patch.setattr(forked_dict, "COPIED_MAX", 2)
-        self.patch.setattr(names, "COPIED_MAX", 2)
-        self.patch.setattr(groups, "_TAIL_MAX", 4)
-        self.patch.setattr(groups, "_LATEST_MAX", 2)
-        self.patch.setattr(lists, "_BULK_ENTRIES", 4)
-        self.patch.setattr(chunked, "_EDITS_MAX", 3)
-        self.patch.setattr(groups, "_DEAD_SPARE", 1)
-        self.patch.setattr(lists, "_FEW_NODES", 1)
-        self.patch.setattr(chunked, "_FLAT_SPARE_CHUNKS", 2)
-        self.patch.setattr("rayft.graph.storage.cells.tagged_cells._GARBAGE_SPARE", 3)
-        self.patch.setattr(sorted_entries, "_RECENT_MAX", 3)
-        self.patch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
-        self.patch.setattr(search_entries, "_PENDING_MAX", 2)
-        self.patch.setattr(segments, "_PAGE_BYTES", 32)
-        self.patch.setattr(search_entries, "_SEGMENT_BYTES_MIN", 0)
-        self.patch.setattr(chunks, "PATCH_CELLS_MAX", 2)
-        self.patch.setattr(chunks, "_LONE_CELLS_MAX", 4)
-        self.patch.setattr(groups, "_MERGE_RATIO", 3)
-        self.patch.setattr(heaps, "_UNHASHED_MAX", 1)
-        prefer_sparse_cells(self.patch)
         self.store = BlockStore()
         self.ids = IdAllocator(0, 0)
         self.live: list[Pair] = []
@@ -118,8 +91,9 @@ class StorageMachine(RuleBasedStateMachine):
             assert_same(pair.root, pair.model)
         self.patch.undo()
 
-    @initialize(target=pairs, strict=st.booleans())
-    def begin(self, strict: bool) -> Pair:
+    @initialize(target=pairs, strict=st.booleans(), seed=st.integers(0, 999))
+    def begin(self, strict: bool, seed: int) -> Pair:
+        change(self.patch, drawn(seed, "storage"))
         pair = Pair(Root.empty(), Model())
         write_set = WriteSet()
         write_set.create_constraint(ConstraintSpec("A", ("p",)))
@@ -351,9 +325,6 @@ class AgedStorageMachine(StorageMachine):
     def __init__(self):
         super().__init__()
         self.ids = ScatteredIds()
-        self.patch.setattr("rayft.graph.storage.cells.packing._FEW_IDS", 2)
-        self.patch.setattr("rayft.graph.storage.cells.packing._IDS_PER_PACK", 0)
-        self.patch.setattr("rayft.graph.storage.cells.relocation.PATCH_CELLS_MAX", 2)
 
     def write(self, pair, write_set, coded):
         super().write(pair, write_set, coded)

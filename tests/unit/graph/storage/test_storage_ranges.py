@@ -16,11 +16,9 @@ from neo4j.time import Date, DateTime, Duration, Time
 from pytz import FixedOffset
 
 from rayft.graph.errors import ConstraintError
-from rayft.graph.storage.index import runs, sorted_entries
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.index.sort_keys import END, equality_key, equality_keys, sort_key
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES
-from rayft.graph.storage.reading import indexes as reads
 from rayft.graph.storage.schema import ConstraintSpec, IndexInfo, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
@@ -31,6 +29,7 @@ from rayft.graph.values.semantics import compare, equals, order_key
 from rayft.graph.values.temporal.values import named_zone
 from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Vector
+from tests.drawn.thresholds import change, drawn
 
 pytestmark = pytest.mark.usefixtures("lone_surrogates")
 
@@ -214,13 +213,7 @@ def _check_lookups(rng: random.Random, root: Root, model: Model, index: IndexInf
 @pytest.mark.extended
 @pytest.mark.parametrize("seed", range(12))
 def test_random_histories_with_forks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sorted_entries, "_RECENT_MAX", 5)
-    monkeypatch.setattr(sorted_entries, "_SIZE_RATIO", 2)
-    monkeypatch.setattr(sorted_entries, "_FEW_ENTRIES", 2)
-    monkeypatch.setattr(reads, "_VECTOR_ROWS_MIN", 10)
-    monkeypatch.setattr(upkeep, "SLICE_KEYS", 30)
-    monkeypatch.setattr(runs, "_PAGE_BITS", 2)
-    monkeypatch.setattr(runs, "_MARK_COST", 8)
+    change(monkeypatch, drawn(seed, "storage.index", "storage.reading", "storage.base.layers"))
     rng, ids = random.Random(seed), count()
     pool = [STORED, INTEGERS + FLOATS, STRINGS, rng.sample(STORED, 4)][seed % 4]
     first = Root.empty()

@@ -26,7 +26,8 @@ from rayft.graph.storage.writes.compaction import adopt_pieces, compact
 from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
-from tests.sparse_cells import prefer_sparse_cells
+from tests.drawn.settings import sparse_cells
+from tests.drawn.thresholds import change
 
 IDS = np.arange(0, 5 * 4_096, 67)
 VALUES = [[1, 2, 0], ["a", "b", ""], [1, 2.0, "a", True, [0.5] * 9, ["a"], Date(2020, 1, 2), None]]
@@ -91,7 +92,7 @@ def differences(old: Root, new: Root) -> dict[str, list[int]]:
     "seed", [0, *[pytest.param(n, marks=pytest.mark.slow) for n in range(1, 20)]]
 )
 def test_a_random_history_equals_that_of_a_root_with_arrays_only(seed: int, monkeypatch) -> None:
-    prefer_sparse_cells(monkeypatch, 20)
+    change(monkeypatch, sparse_cells(20))
     monkeypatch.setattr(many_keys, "_KEYS_MIN", 2)
     monkeypatch.setattr("rayft.graph.storage.cells.tagged_cells._GARBAGE_SPARE", 3)
     rng, store = Random(seed), BlockStore()
