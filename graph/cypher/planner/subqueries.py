@@ -6,12 +6,13 @@ that unwinds its list and runs the clauses for each element, and gives no rows b
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import extended
-from rayft.graph.cypher.algebra.effects import writes
+from rayft.graph.cypher.algebra.effects import keys_read, writes
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     Planned,
@@ -73,11 +74,39 @@ def _folded(context: PlannerContext, pipeline: Pipeline) -> Pipeline:
     while context.query.is_optimized:
         match pipeline.operators[:2]:
             case Mutation(s.Merge() as merge), Mutation(s.Set(items)) if not has_pattern(items):
+                if _would_miss(merge.on_create, items) or _would_miss(merge.on_match, items):
+                    break
                 both = s.Merge(merge.pattern, merge.on_create + items, merge.on_match + items)
                 pipeline = replace(pipeline, operators=(Mutation(both), *pipeline.operators[2:]))
             case _:
                 break
     return pipeline
+
+
+def _would_miss(earlier: tuple[s.SetItem, ...], later: tuple[s.SetItem, ...]) -> bool:
+    """Whether the ``later`` items might not see the ``earlier`` ones, if both were in one clause.
+
+    Consecutive assignments to one entity compute all their values before any is written.
+    """
+    subject = getattr(later[0], "subject", None)
+    if not earlier or subject is None or subject != getattr(earlier[-1], "subject", None):
+        return False
+    keys = keys_read(p.Filter(p.Argument(), s.ListLiteral(tuple(_operands(later)))))
+    if keys is None or not isinstance(subject, s.Variable):
+        return True
+    return any(
+        isinstance(item, s.SetDynamicProperty)
+        or (isinstance(item, s.SetProperty) and item.key in keys)
+        for item in earlier
+    )
+
+
+def _operands(items: tuple[s.SetItem, ...]) -> Iterator[s.Expression]:
+    for item in items:
+        if isinstance(item, s.SetDynamicProperty):
+            yield item.key
+        if not isinstance(item, s.SetLabels):
+            yield item.value
 
 
 def plan_foreach(

@@ -114,6 +114,24 @@ _OTHERS = [
 
 
 @_WAYS
+@pytest.mark.parametrize("form", ["UNWIND [1, 1] AS x CALL (x) { @ }", "FOREACH (x IN [1, 1] | @)"])
+@pytest.mark.parametrize(
+    ("sets", "expected"),
+    [
+        ("ON CREATE SET n.v = 0 SET n.v = n.v + 1", 2),
+        ("ON MATCH SET n.u = 5 SET n.v = n.u", 5),
+        ("SET n.v = 1 SET n.u = 0, n.v = n.v + 1", 2),
+        ("SET n['v' + ''] = 1 SET n.v = n.v + 1", 2),
+        ("SET n.v = 1 SET n.v = properties(n)['v' + ''] + 1", 2),
+    ],
+)
+def test_a_set_after_a_merge_sees_the_clauses_before_it(way, form, sets, expected):
+    graph = _graph(way)
+    graph.run(form.replace("@", f"MERGE (n:N {{i: x}}) {sets}"))
+    assert graph.column(_VALUES) == [expected]
+
+
+@_WAYS
 @pytest.mark.parametrize(("text", "check", "expected"), _OTHERS)
 def test_a_write_sees_what_it_wrote_for_earlier_rows(way, text, check, expected):
     graph = _graph(way, _CHAIN)
