@@ -72,7 +72,7 @@ def _ranked(keys: Sequence[Any]) -> tuple[list[Any], IntArray]:
 
 def _merged(runs: list[list[Any]], check: Check) -> list[IntArray]:
     """Return, for each run, the ranks of its keys among the distinct keys of all runs."""
-    samples = [key for run in runs for key in run[:: _RUN_ITEMS // _SAMPLES or 1]]
+    samples = [key for run in runs for key in run[:: max(_RUN_ITEMS // _SAMPLES, 2)]]
     cuts = sorted_in_pieces(samples)[_SAMPLES::_SAMPLES]
     ranks = [np.empty(len(run), np.int64) for run in runs]
     starts, smaller = [0] * len(runs), 0
