@@ -7,8 +7,11 @@ not disturb it changes different cells.
 
 A statement reaches entities through its patterns:
 
-* A pattern with a relationship sees the relationships of its types, and the nodes that have one.
-* Another pattern sees the nodes with its label, or all nodes if it has none.
+* An *anchor* such as ``(n:L {id: row.id})`` sees the nodes with its label and one of its values
+  (``cypher/statements/anchor_values.py``).
+* A pattern whose nodes are all anchors or bound variables sees the relationships between them.
+* Another pattern with a relationship sees the relationships of its types, and their end nodes.
+* Any other pattern sees the nodes with its label, or all nodes if it has none.
 * A batch of ``CALL { } IN TRANSACTIONS`` also sees the nodes and relationships in its rows.
 
 The statement reads those entities' labels, and the properties that it names. The read set may be
@@ -21,7 +24,7 @@ write disturbs them. The same holds for a statement whose only writes are ``gds`
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any
 
@@ -29,6 +32,7 @@ import numpy as np
 
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import read_by_function
+from rayft.graph.cypher.statements.anchor_values import AnchorFinder, comparable
 from rayft.graph.cypher.statements.prepared import Prepared
 from rayft.graph.cypher.syntax.gds_names import GDS
 from rayft.graph.cypher.syntax.label_logic import alternatives
@@ -37,7 +41,7 @@ from rayft.graph.in_transactions import PieceShape
 from rayft.graph.library.procedures.load_csv import LOAD_CSV
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.store import Root
-from rayft.graph.values.vector import Chunk, IntArray, Kind
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ReadSet", "read_set_of"]
 
@@ -114,8 +118,41 @@ _SCALARS = frozenset({type(None), bool, int, float, str})
 # The maximum number of values (rows times columns) in a batch that are scanned for entities. The
 # scan blocks other writes.
 _LISTED_CELLS_MAX = 200_000
+# The maximum number of values of an anchor, and of values that are compared with them. Listing
+# this many blocks other writes for some tens of milliseconds.
+_ANCHOR_VALUES_MAX = 50_000
 _NAMED_KEY = (s.Property, s.SetProperty, s.RemoveProperty)
 _ANY_KEY = (s.AddToMap, s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicProperty)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Anchor:
+    """The nodes that have a label, and one of some values in a property."""
+
+    label: str
+    key: str
+    values: set[Any]
+
+    def has_one_of(self, ids: IntArray, start: Root) -> bool:
+        ids = ids[start.has_label(ids, self.label)]
+        return bool(len(ids)) and self._meets(start.node_property(ids, self.key))
+
+    def may_gain_by(self, step: w.Operation, start: Root) -> bool:
+        """Whether a write may add a node to these."""
+        match step:
+            case w.CreateNodes() if self.label in step.labels and self.key in step.properties:
+                return self._meets(step.properties[self.key])
+            case w.SetNodeProperty() if step.key == self.key and self._meets(step.values):
+                # A node that is newer than ``start`` may have any label.
+                has_new = not start.nodes_alive(step.ids).all()
+                return has_new or bool(start.has_label(step.ids, self.label).any())
+            case w.AddLabel():
+                return step.label == self.label
+        return False
+
+    def _meets(self, values: Vector) -> bool:
+        is_large = len(values) > _ANCHOR_VALUES_MAX
+        return is_large or not self.values.isdisjoint(comparable(values.to_list()))
 
 
 @dataclass(slots=True)
@@ -129,6 +166,9 @@ class ReadSet:
     labels: Names = field(default_factory=set)  # the statement sees all nodes with these labels
     # The statement sees all relationships of these types, and their end nodes.
     types: Names = field(default_factory=set)
+    anchors: set[_Anchor] = field(default_factory=set)  # the statement sees these nodes
+    # The statement sees the relationships of these types between nodes that it sees.
+    links: Names = field(default_factory=set)
     keys: Names = field(default_factory=set)  # the properties that the statement reads or writes
     given: bool = False  # whether the statement's input rows may hold any existing entity
     nodes: set[int] = field(default_factory=set)  # the nodes in the input rows, if known
@@ -158,11 +198,14 @@ class ReadSet:
             return True
         if self.everything:
             return bool(write_set.steps or write_set.projections)
-        if not (self.labels or self.types or self.given or self.nodes or self.relationships):
+        seen = self.labels, self.types, self.anchors, self.given, self.nodes, self.relationships
+        if not any(seen):
             return False
         return any(self._is_disturbed_by(step, start) for step in write_set.operations)
 
     def _is_disturbed_by(self, step: w.Operation, start: Root) -> bool:
+        if any(anchor.may_gain_by(step, start) for anchor in self.anchors):
+            return True
         match step:
             case w.CreateNodes():
                 return _ANY in self.labels or not self.labels.isdisjoint(step.labels)
@@ -173,8 +216,7 @@ class ReadSet:
             case w.RemoveLabel() | w.DeleteNodes():
                 return self._sees_nodes(step.ids, start)
             case w.CreateRelationships():
-                ends = step.sources, step.targets
-                return _has(self.types, step.type) or self._detaches(ends, start)
+                return self._sees_between([step.type], (step.sources, step.targets), start)
             case w.SetRelationshipProperty():
                 return _has(self.keys, step.key) and self._sees_relationships(step.ids, start)
             case w.DeleteRelationships():
@@ -185,7 +227,7 @@ class ReadSet:
         ids = ids[start.nodes_alive(ids)]
         if not len(ids) or self.given or _ANY in self.labels:
             return bool(len(ids))
-        if _has_one_of(self.nodes, ids):
+        if _has_one_of(self.nodes, ids) or any(a.has_one_of(ids, start) for a in self.anchors):
             return True
         if self.relationships and (
             start.degree(ids, "both", None).sum() > _LISTED_CELLS_MAX
@@ -202,12 +244,17 @@ class ReadSet:
         if not len(ids) or self.given or _has_one_of(self.relationships, ids):
             return bool(len(ids))
         numbers = np.flatnonzero(np.bincount(start.relationship_types(ids))).tolist()
-        if any(_has(self.types, start.type_name(number)) for number in numbers):
-            return True
-        return self._detaches(start.relationship_ends(ids), start)
+        types = [start.type_name(number) for number in numbers]
+        return self._sees_between(types, start.relationship_ends(ids), start)
 
-    def _detaches(self, ends: tuple[IntArray, IntArray], start: Root) -> bool:
-        return self.deletes and any(self._sees_nodes(ids, start) for ids in ends)
+    def _sees_between(self, types: list[str], ends: tuple[IntArray, IntArray], start: Root) -> bool:
+        """Whether the statement may see a relationship with one of these types and ends."""
+        if any(_has(self.types, name) for name in types):
+            return True
+        seen = (self._sees_nodes(ids, start) for ids in ends)
+        if self.deletes:
+            return any(seen)
+        return any(_has(self.links, name) for name in types) and all(seen)
 
 
 def _has(names: Names, name: str) -> bool:
@@ -222,7 +269,8 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
     """The read set of a statement that writes, or of one batch of such a statement.
 
     APOC can pass entities to a batch in its parameters. So the read set is narrowed to the entities
-    in the batch's rows only if ``parameters`` are given and are all scalars.
+    in the batch's rows only if ``parameters`` are given and are all scalars. Anchors need
+    ``parameters``, too.
     """
     shape, statement = prepared.shape, prepared.shape.statement
     if not isinstance(statement, s.Query) or shape.analysed.only_gds_writes:
@@ -233,16 +281,45 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
     if found.given and parameters is not None and set(map(type, parameters.values())) <= _SCALARS:
         found.given = not _note_rows(prepared.argument, found)
     trees = (statement, shape.piece.clauses) if isinstance(shape, PieceShape) else (statement,)
-    created: set[int] = set()  # the patterns of CREATE, which match nothing
+    noted: set[int] = set()  # the anchored patterns, and those of CREATE, which match nothing
+    if parameters is not None and not isinstance(shape, PieceShape):
+        for part in statement.parts:
+            noted.update(map(id, _note_anchored(part, {**parameters, **prepared.literals}, found)))
     for node in all_nodes(trees):
         if isinstance(node, s.Create):
-            created.update(map(id, node.patterns))
+            noted.update(map(id, node.patterns))
         elif isinstance(node, s.PathPattern):
-            if id(node) not in created:
+            if id(node) not in noted:
                 _note_path(node, found)
         elif type(node) not in _TRANSPARENT:
             _note(node, found)
     return found
+
+
+def _note_anchored(
+    query: s.SingleQuery, parameters: Mapping[str, Any], found: ReadSet
+) -> Iterator[s.PathPattern]:
+    """Record and yield the patterns of single hops whose nodes are all anchors, or bound."""
+    finder = AnchorFinder(parameters, _ANCHOR_VALUES_MAX)
+    for path in finder.matched_paths(query.clauses):
+        if path.shortest or not all(
+            isinstance(step, s.RelationshipPattern) and step.hops is None and step.search is None
+            for step in path.relationships
+        ):
+            continue
+        free = [node for node in path.nodes if node.variable not in finder.bound]
+        anchors = [_anchor_of(node, finder) for node in free]
+        if all(anchors):
+            found.anchors.update(filter(None, anchors))
+            found.links.update(name for step in path.singles for name in step.types or (_ANY,))
+            yield path
+
+
+def _anchor_of(node: s.NodePattern, finder: AnchorFinder) -> _Anchor | None:
+    if node.test or not node.labels or (anchor := finder.anchor(node)) is None:
+        return None
+    key, values = anchor
+    return None if key is None else _Anchor(node.labels[0], key, values)
 
 
 def _note_rows(rows: Chunk, found: ReadSet) -> bool:

@@ -11,7 +11,7 @@ The analysis is conservative: it may report an unaffected statement, but never m
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, NamedTuple
@@ -21,6 +21,7 @@ import numpy as np
 from rayft.actors.database.execution.isolation.key_set import as_array
 from rayft.graph.branches.diff import diff, rules_of
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.statements.anchor_values import BY_ID, AnchorFinder, comparable, paths_of
 from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.engine import Prepared
 from rayft.graph.read_set import ReadSet, read_set_of
@@ -40,12 +41,9 @@ _NEAR_MAX = 20_000
 # A cost ratio: copying this many changed nodes into a transaction's graph takes as long as
 # replaying one statement.
 _NODES_PER_STATEMENT = 64
-# The pseudo property key for a pattern that selects a node by its id.
-_ID = None
 _CLAUSES = (s.Match, s.Merge, s.Create, s.With, s.Unwind, s.Set, s.Remove, s.Delete, s.Return)
 
 _Types = tuple[str, ...] | None
-_Constants = dict[str, list[Any]]  # all values that each variable may have
 
 
 class _NotAnalyzable(Exception):
@@ -59,142 +57,30 @@ def _reads_of(prepared: Prepared) -> ReadSet | None:
         return None
     for clause in statement.parts[0].clauses:
         paths = sum(isinstance(node, s.PathPattern) for node in all_nodes((clause,)))
-        if type(clause) not in _CLAUSES or paths > len(_paths(clause)):
+        if type(clause) not in _CLAUSES or paths > len(paths_of(clause)):
             return None
     reads = read_set_of(prepared)
     return None if reads.everything or reads.given else reads
 
 
-def _paths(clause: s.Clause) -> Sequence[s.PathPattern]:
-    return (clause.pattern,) if isinstance(clause, s.Merge) else getattr(clause, "patterns", ())
-
-
-class _Finder:
-    """Collects a statement's anchors: the constant values that identify its patterns' nodes.
+def _anchors_of(
+    statement: s.Query, parameters: Mapping[str, Any]
+) -> tuple[int, list[tuple[str | None, set[Any]]]]:
+    """A statement's number of hops, and the property key and the values of each of its anchors.
 
     Raises ``_NotAnalyzable`` at a pattern that has no anchor.
     """
-
-    def __init__(self, parameters: Mapping[str, Any]) -> None:
-        self.hops = 0
-        self.values: list[tuple[str | None, set[Any]]] = []  # (property key, anchor values)
-        self._parameters = parameters
-        self._bound: set[str | None] = set()
-        self._constants: _Constants = {}
-
-    def take(self, clause: s.Clause) -> None:
-        for path in _paths(clause):
-            if not isinstance(clause, s.Create):
-                self._anchor(path, clause.where if isinstance(clause, s.Match) else None)
-            self._bound.update(node.variable for node in path.nodes if node.variable)
-        if isinstance(clause, s.Unwind):
-            self._unwind(clause)
-        elif isinstance(clause, s.With):
-            self._project(clause.projection)
-
-    def _unwind(self, clause: s.Unwind) -> None:
-        values = self._elements(clause.source)
-        self._bound.add(clause.variable)
-        self._constants.pop(clause.variable, None)
-        if values is not None:
-            self._constants[clause.variable] = values
-
-    def _project(self, projection: s.Projection) -> None:
-        named = {item.name: self._values(item.expression) for item in projection.items}
-        keeps_all = projection.star and not getattr(projection, "keys", None)
-        kept = {**self._constants, **named} if keeps_all else named
-        self._constants = {name: values for name, values in kept.items() if values is not None}
-        self._bound = {*named, *(self._bound if keeps_all else ())}
-
-    def _anchor(self, path: s.PathPattern, where: s.Expression | None) -> None:
+    finder, hops, anchors = AnchorFinder(parameters, _VALUES_MAX), 0, []
+    for path in finder.matched_paths(statement.parts[0].clauses):
         for step in path.relationships:
             if not isinstance(step, s.RelationshipPattern) or step.hops is not None:
                 raise _NotAnalyzable
-        self.hops += len(path.relationships)
-        if any(node.variable in self._bound for node in path.nodes):
-            return
-        for node in path.nodes:
-            for key, values in self._equalities(node, where):
-                if values is not None and all(_is_plain(value) for value in values):
-                    self.values.append((key, _comparable(values)))
-                    return
-        raise _NotAnalyzable
-
-    def _equalities(
-        self, node: s.NodePattern, where: s.Expression | None
-    ) -> Iterator[tuple[str | None, list[Any] | None]]:
-        """Yield each constrained property key of a node pattern, with its possible values."""
-        if isinstance(node.properties, s.MapLiteral):
-            yield from ((key, self._values(value)) for key, value in node.properties.items)
-        for test in (*_conjuncts(node.where), *_conjuncts(where)):
-            sides = [(test.left, test.right), (test.right, test.left)]
-            for own, other in {"=": sides, "IN": sides[:1]}.get(test.operator, ()):
-                values = (self._values if test.operator == "=" else self._elements)(other)
-                if isinstance(own, s.Property) and _is_variable(own.subject, node):
-                    yield own.key, values
-                elif _is_id(own, node):
-                    yield _ID, values and [_id_in(value) for value in values]
-
-    def _values(self, expression: s.Expression) -> list[Any] | None:
-        """All values that an expression may have; None if that depends on the graph."""
-        if isinstance(expression, s.Literal):
-            return [expression.value]
-        if isinstance(expression, s.Parameter):
-            return [self._parameters.get(expression.name)]
-        if isinstance(expression, s.Variable):
-            return self._constants.get(expression.name)
-        if isinstance(expression, s.Property):
-            maps = self._values(expression.subject)
-            if maps is not None and all(type(one) is dict for one in maps):
-                return [one.get(expression.key) for one in maps]
-        return None
-
-    def _elements(self, expression: s.Expression) -> list[Any] | None:
-        """All values that the elements of a list may have."""
-        lists: list[Any] | None = self._values(expression)
-        if isinstance(expression, s.ListLiteral):
-            lists = [self._values(item) for item in expression.items]
-        if lists is None or not all(type(one) is list for one in lists):
-            return None
-        return None if sum(map(len, lists)) > _VALUES_MAX else [v for one in lists for v in one]
-
-
-def _conjuncts(test: s.Expression | None) -> list[s.Binary]:
-    if not isinstance(test, s.Binary):
-        return []
-    return _conjuncts(test.left) + _conjuncts(test.right) if test.operator == "AND" else [test]
-
-
-def _is_variable(expression: s.Expression, node: s.NodePattern) -> bool:
-    return isinstance(expression, s.Variable) and expression.name == node.variable
-
-
-def _is_id(expression: s.Expression, node: s.NodePattern) -> bool:
-    if not isinstance(expression, s.FunctionCall) or expression.name not in ("id", "elementid"):
-        return False
-    return _is_variable(expression.arguments[0], node)
-
-
-def _id_in(value: Any) -> Any:
-    """The numeric id in an element id. A malformed string gives (), which is not a plain value."""
-    if type(value) is not str:
-        return value
-    digits = value.rpartition(":")[2]
-    return int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 20 else ()
-
-
-def _is_plain(value: Any) -> bool:
-    return value is None or type(value) in (str, int, float, bool)
-
-
-def _comparable(values: Iterable[Any]) -> set[Any]:
-    """Normalize values so that those equal in Cypher are equal in Python.
-
-    Strings stay, numbers become floats, and other values are left out.
-    """
-    return {
-        v if isinstance(v, str) else float(v) for v in values if isinstance(v, str | int | float)
-    }
+        hops += len(path.relationships)
+        if not any(node.variable in finder.bound for node in path.nodes):
+            if (anchor := next(filter(None, map(finder.anchor, path.nodes)), None)) is None:
+                raise _NotAnalyzable
+            anchors.append(anchor)
+    return hops, anchors
 
 
 @dataclass(slots=True)
@@ -231,19 +117,17 @@ class Reach:
         if prepared.shape not in self._reads:
             self._reads[prepared.shape] = _reads_of(prepared)
         reads, statement = self._reads[prepared.shape], prepared.shape.statement
-        finder = _Finder({**parameters, **prepared.literals})
         try:
             if reads is None or not isinstance(statement, s.Query):
                 raise _NotAnalyzable
-            for clause in statement.parts[0].clauses:
-                finder.take(clause)
+            hops, anchors = _anchors_of(statement, {**parameters, **prepared.literals})
         except _NotAnalyzable:
             self.last_unanchored = self.count
             return
         types = None if None in reads.types else tuple(sorted(filter(None, reads.types)))
-        group = self.groups.setdefault((finder.hops, types), _AnchorGroup())
+        group = self.groups.setdefault((hops, types), _AnchorGroup())
         group.last = self.count
-        for key, values in finder.values:
+        for key, values in anchors:
             group.anchors.setdefault(key, {}).update(dict.fromkeys(values, self.count))
 
 
@@ -308,7 +192,7 @@ class ChangedEntities(NamedTuple):
         return nodes
 
     def _values(self, nodes: IntArray, key: str | None) -> set[Any]:
-        if key is _ID:
-            return _comparable(nodes.tolist())
+        if key is BY_ID:
+            return comparable(nodes.tolist())
         columns = (root.node_property(nodes[root.nodes_alive(nodes)], key) for root in self.roots)
-        return _comparable(value for column in columns for value in column.to_list())
+        return comparable(value for column in columns for value in column.to_list())
