@@ -206,6 +206,8 @@ class RequestContext(Struct, eq=False):
     position: PastPosition | None = None  # set only for a time-travel request
     unanswered: Unanswered | None = None
     moves: int = 0  # how often the transaction has moved to a newer state since its last lock wait
+    # The statement has waited for its turn (``isolation/turns.py``) or, in autocommit, for locks.
+    has_queued: bool = False
     run_seconds: float = 0.0  # time spent in the engine; the rest is waiting
 
     def request_as(self, kind: type[Kind]) -> Kind:

@@ -370,7 +370,7 @@ class Executor:
             keys = recording.written.joined()
             context.unanswered = Unanswered(*keys, must_move=not context.moves)
             return self._lock
-        if not (short or self.refresher.has_turn(context, partial(self.run, context))):
+        if not (short or self.refresher.turns.may_run(context, partial(self.run, context))):
             return None
         context.result = recording.run(statement, prepared, context.parameters, short)
         if context.result is None:

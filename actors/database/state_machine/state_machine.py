@@ -293,7 +293,10 @@ class StateMachine:
             self.expiry.turn()
         if self.replica.databases.backlogged and self.starts_own_writes:
             self._backlogs.turn()
-        return self.writer.turn()
+        delay, turns = self.writer.turn(), self.executor.refresher.turns
+        if turns.queues and (seconds := turns.advance(self._clock())):
+            return min(delay or inf, seconds)
+        return delay
 
     def sweep(self, now: float) -> None:
         """Do the periodic work, and drop the requests that have waited for too long."""

@@ -27,7 +27,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum, auto
-from functools import partial
 
 from msgspec.structs import replace
 
@@ -75,21 +74,7 @@ class Refresher:
     ) -> None:
         self._restart = restart
         self._after_pending = after_pending
-        self._turns = Turns()
-
-    def has_turn(self, context: RequestContext, resume: Task) -> bool:
-        """Return whether a write may run now (``turns.py``), or else call ``resume`` later."""
-        transaction, keys = context.transaction, self._turns.keys(context)
-        assert transaction is not None, "it is set up"
-        if not keys or transaction in context.database.locks:
-            return True
-        self._turns.note_turn(context)
-        # The last holder of the turn has released it before its write was committed.
-        after_commit = partial(self._after_pending, resume)
-        transaction.on(Event.WAIT)
-        if _lock(transaction, KeySet(keys), after_commit):
-            after_commit()
-        return False
+        self.turns = Turns(after_pending)
 
     def advance(
         self, context: RequestContext, recording: Recording, resume: Task, short: bool
@@ -104,8 +89,7 @@ class Refresher:
             return Next.LONG_LANE
         if not write.is_locked:
             write.is_locked = True
-            keys = KeySet(write.entities, write.unique, self._turns.keys(context))
-            if not _lock(transaction, keys, resume):
+            if not _lock(transaction, KeySet(write.entities, write.unique), resume):
                 context.moves = 0
                 return Next.WAIT
         view, newest = transaction.view, database.leader_view
@@ -130,8 +114,7 @@ class Refresher:
             own = write.entities
             if not (type(own) is set and database.conflicts.conflict(view.version, own)):
                 recording.check_movable()
-            if not short:
-                self._turns.note_repetition(context, write)
+            self.turns.note_repetition(context, write)
             self._restart(transaction)
         elif not database.conflicts.reaches(view.version):
             # The graph may have been replaced by now.

@@ -10,7 +10,7 @@ import pytest
 from machines import GATEWAY, Machines
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.isolation import recording
+from rayft.actors.database.execution.isolation import recording, turns
 from rayft.actors.database.execution.isolation.anchors import ChangedEntities
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.rpc.dialects import DIALECTS
@@ -90,6 +90,36 @@ def test_third_statements_queue_in_their_order_and_all_commit(bench: Bench) -> N
         assert bench.end(one) == []
     assert bench.do("MATCH (o:Order) RETURN count(o)") == [[6]]
     assert not bench.leader.database.locks.are_used
+
+
+def batch(low: int) -> str:
+    return f"MATCH (n:N) WHERE {low} <= n.id < {low + 2} SET n.x = n.x + 100 RETURN sum(n.x)"
+
+
+@pytest.mark.parametrize("holder", ["commits", "rolls back", "idles", "goes on", "is blocked"])
+def test_a_batch_waits_for_its_turn_only_while_the_holder_works(
+    monkeypatch: Any, holder: str
+) -> None:
+    monkeypatch.setattr(turns, "KEYS_MIN", 2)
+    bench = Bench(policy.NEVER, False)
+    first, second = bench.open(batch(0)), bench.open()
+    repeated = bench.send(second, batch(0))
+    assert (bench.answer(repeated), bench.end(first)) == (WAITS, [])
+    assert (bench.answer(repeated), bench.end(second)) == ([[400]], [])
+    if holder == "is blocked":
+        bench.open(add(2))
+    holding = bench.open()
+    bench.answer(bench.send(holding, batch(2)))
+    waiting = bench.send(bench.open(), batch(4))
+    assert bench.answer(waiting) == WAITS
+    if holder in ("commits", "rolls back"):
+        bench.end(holding, Commit if holder == "commits" else Rollback)
+    else:
+        bench.now += 2 * turns.PAUSE_SECONDS_MAX
+    if holder == "goes on":
+        bench.send(holding, add(9))
+    bench.leader.machine.turn()
+    assert bench.answer(waiting) == [[200]]
 
 
 @pytest.mark.parametrize("lock", ["lock.nodes([n])", "atomic.add(n, 'x', 0) YIELD newValue"])
