@@ -416,7 +416,8 @@ def nanos_of(value: Any) -> int:
 @FAMILY.add("randomUUID", 0, needs_context=True, volatile=True)
 def random_uuid(context: Context) -> str:
     """A random UUID as text."""
-    return str(UUID(int=random_bits(context)))
+    digits = random_bits(context).to_bytes(16).hex()
+    return f"{digits[:8]}-{digits[8:12]}-{digits[12:16]}-{digits[16:20]}-{digits[20:]}"
 
 
 @FAMILY.add("rand", 0, needs_context=True, volatile=True)
