@@ -367,6 +367,7 @@ class Process:
         is_log = lane is self.mailbox.log
         # One statement, or all.
         self.assembly.executor.scheduler.phase_seconds = random.choice((0, 1))
+        self.assembly.executor.scheduler.phase_requests_min = 1
         step = partial(
             self._write if is_log else Lane.run, lane, finish, random.choice((1, 4, 256))
         )

@@ -13,6 +13,10 @@ A task gives up its turn in ``checkpoint``, which statements call whenever they 
 A task that does not call it in time, because it sleeps or is in a long call, loses the turn and
 goes on beside the others. A task keeps its thread while it waits, so the number of long tasks is
 limited, so that threads remain for new tasks.
+
+The server loop goes first. Beside a thread that computes, it waits for the interpreter after each
+system call and each step of NumPy, and so answers only a fraction of its usual requests. Therefore
+a task that has used up its first turn *gives way*: it sleeps until the loop has caught up.
 """
 
 from __future__ import annotations
@@ -34,6 +38,7 @@ __all__ = [
     "SWITCH_INTERVAL_SECONDS",
     "QueryThreads",
     "checkpoint",
+    "give_way",
     "has_other_long_tasks",
     "seconds_waited",
 ]
@@ -48,6 +53,12 @@ WAIT_SECONDS_MAX = 5.0
 # The idle timeout after which a thread exits. Until then malloc keeps the last few hundred objects
 # that the thread has freed, and after a large query each of them holds on to a page of memory.
 IDLE_SECONDS_MAX = 3.0
+# A task gives way for at most this multiple of its processor time, so that it goes on even if the
+# loop is never idle. It saves up unused time for bursts of requests, but only to a limit.
+GIVE_WAY_FACTOR = 3.0
+GIVE_WAY_SECONDS_MAX = 0.08
+# The interval at which a task that gives way checks the loop.
+GIVE_WAY_POLL_SECONDS = 0.002
 
 
 @dataclass(slots=True, eq=False)
@@ -75,6 +86,8 @@ class _QueryThread:
     first_cpu: float = 0.0  # the thread's processor time when the task began
     turn_cpu: float = 0.0  # the thread's processor time at which the turn is used up
     waited: float = 0.0
+    counted_cpu: float = 0.0  # the thread's processor time that ``owed`` accounts for
+    owed: float = 0.0  # the seconds for which the task may still give way
 
 
 class _ThreadState(threading.local):
@@ -90,8 +103,17 @@ def checkpoint() -> None:
     Raises ``LimitError`` if the task has become long, and there are too many long tasks.
     """
     thread = _current.thread
-    if thread is not None and time.monotonic() >= thread.look_at:
-        thread.pool._look(thread)
+    if thread is not None:
+        if time.monotonic() >= thread.look_at:
+            thread.pool._look(thread)
+        if thread.is_long:
+            thread.pool._give_way(thread)
+
+
+def give_way() -> None:
+    """If the caller is a query thread, let the loop catch up. For work that must not fail."""
+    if (thread := _current.thread) is not None:
+        thread.pool._give_way(thread)
 
 
 def has_other_long_tasks() -> bool:
@@ -112,13 +134,17 @@ class QueryThreads:
     Args:
         on_failure: is called with a task's uncaught exception, and ends the process.
         long_max: the maximum number of concurrent long tasks.
+        is_loop_busy: returns whether the server loop has work.
     """
 
     def __init__(
         self,
         on_failure: Callable[[BaseException], None],
         long_max: int = limits.LONG_STATEMENTS_MAX,
+        *,
+        is_loop_busy: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_loop_busy = is_loop_busy
         self._on_failure = on_failure
         self._long_max = long_max
         turn = limits.TURN_SECONDS
@@ -235,6 +261,7 @@ class QueryThreads:
         thread.began_at, thread.first_cpu, thread.waited = time.monotonic(), time.thread_time(), 0.0
         thread.look_at = thread.began_at + self._first.turn
         thread.turn_cpu = thread.first_cpu + self._first.turn
+        thread.counted_cpu, thread.owed = thread.first_cpu, 0.0
         try:
             task()
         except BaseException as error:
@@ -259,6 +286,18 @@ class QueryThreads:
             thread.waited += time.monotonic() - now
             thread.turn_cpu = cpu + level.turn
         thread.look_at = time.monotonic() + thread.turn_cpu - cpu
+
+    def _give_way(self, thread: _QueryThread) -> None:
+        if not self._is_loop_busy():
+            return
+        cpu, began = time.thread_time(), time.monotonic()
+        owed = thread.owed + GIVE_WAY_FACTOR * (cpu - thread.counted_cpu)
+        owed, slept = min(owed, GIVE_WAY_SECONDS_MAX), 0.0
+        while slept + GIVE_WAY_POLL_SECONDS <= owed and self._is_loop_busy():
+            time.sleep(GIVE_WAY_POLL_SECONDS)
+            slept = time.monotonic() - began
+        thread.counted_cpu, thread.owed = cpu, max(owed - slept, 0.0)
+        thread.waited += slept
 
     def _admit(self, thread: _QueryThread) -> None:
         with self._lock:

@@ -35,6 +35,9 @@ __all__ = ["InlineTrial", "Outcome", "Overran", "Phase", "Replies", "Scheduler"]
 # The time budget of a phase. Requests that it has not reached by then wait for the lane's next
 # step.
 PHASE_SECONDS = 0.0007
+# A phase takes this many requests even if its time is up. Beside a thread that computes, one wait
+# for the interpreter uses up that time, and each request would then cost a whole turn of the loop.
+PHASE_REQUESTS_MIN = 4
 _AT_ONCE = 1e-9
 _NO_MUTEX = nullcontext()
 
@@ -63,6 +66,7 @@ class Scheduler:
         failure: Callable[[RequestContext, Exception], Reply | None],
     ) -> None:
         self.phase_seconds = PHASE_SECONDS
+        self.phase_requests_min = PHASE_REQUESTS_MIN
         self._run_short = run_short
         self._run_long = runtime.run_reads
         self._clock = runtime.clock
@@ -102,7 +106,7 @@ class Scheduler:
     def _advance(self, cohort: _Cohort, replies: Replies) -> _Cohort:
         """Run one phase of each request until time is up; return those with a next phase."""
         following: _Cohort = deque()
-        end = self._clock() + self.phase_seconds
+        end, count = self._clock() + self.phase_seconds, 0
         while cohort:
             phase, context = cohort.popleft()
             outcome = self._take(phase, context, True)
@@ -110,7 +114,8 @@ class Scheduler:
                 replies.append((context, outcome))
             elif outcome is not None:
                 following.append((outcome, context))
-            if self._clock() >= end:
+            count += 1
+            if count >= self.phase_requests_min and self._clock() >= end:
                 break
         return following
 

@@ -137,6 +137,10 @@ class Mailbox:
         with self.lock:
             self.sleeps_until = _NOW
 
+    def is_busy(self) -> bool:
+        """Whether the loop is awake, or small statements are running in a thread that it left."""
+        return self.sleeps_until == _NOW or self.statements.is_taken
+
     def wake(self) -> None:
         self.note_awake()
         self._wake()

@@ -135,7 +135,7 @@ class _ReaderLoop:
             secret=secret,
             gateway_closed=lambda gateway: self.submit(partial(self._forget, gateway)),
         )
-        self._threads = QueryThreads(_fail)
+        self._threads = QueryThreads(_fail, is_loop_busy=self._mailbox.is_busy)
         runtime = Runtime(
             run_reads=self._threads.submit,
             query_load=self._threads.load,

@@ -26,6 +26,7 @@ from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.config import host_key, is_loopback
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.memory_pool import LARGE_WRITES_PART
+from rayft.actors.database.execution.query_threads import give_way
 from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.damage import DamageError
@@ -323,7 +324,7 @@ class Reclaimer:
         """
         compacted = start.fork()
         with suppress(DamageError):
-            compact(compacted, thorough=thorough)
+            compact(compacted, thorough=thorough, pause=give_way)
 
         def adopt() -> None:
             if database.is_open:

@@ -166,7 +166,7 @@ class ServerProcess:
             dials=settings.transport == "sockets",
             group=settings.group,
         )
-        self._query_threads = QueryThreads(self._fail)
+        self._query_threads = QueryThreads(self._fail, is_loop_busy=self._mailbox.is_busy)
         self._pulse = Pulse(self._directory.path)
         surroundings = ServerEnvironment(
             run_reads=self._query_threads.submit,

@@ -144,7 +144,9 @@ class BatchedRun:
     def _go_on(self) -> None:
         batches = self._batches
         while batches and (outcome := batches[0].outcome) is not None:
-            batches.popleft()
+            # The outcome's context refers to its batch. That cycle would keep the statement's rows
+            # and graphs until a full garbage collection, which stops the server.
+            batches.popleft().outcome = None
             self._guarded(partial(self._note, outcome))
         if self._end is None and (not batches or batches[-1].is_proposed):
             self._guarded(self._next_concurrent if batches else self._next_step)

@@ -56,8 +56,10 @@ PATIENCE_SECONDS = 60.0
 # to the next one grows in proportion, up to a limit.
 CHEAP_SECONDS = 0.3
 STRETCH_MAX = 60.0
-# A digest is throttled once it has taken ``CHEAP_SECONDS``. Its pauses add up to at most this time,
-# which is half of the longest interval between two comparisons.
+# A digest is throttled after this time. All servers take it at once, and may share their cores.
+UNPAUSED_SECONDS = 0.01
+# A digest's pauses add up to at most this time, which is half of the longest interval between two
+# comparisons.
 PAUSED_SECONDS_MAX = 300.0
 # The first digest after a start reads all data. Above this stored size, it is delayed in
 # proportion.
@@ -75,7 +77,7 @@ def _joined(digests: list[bytes]) -> bytes:
 
 
 def _rest_if_costly(throttle: Throttle) -> None:
-    if throttle.worked_seconds > CHEAP_SECONDS and throttle.paused_seconds < PAUSED_SECONDS_MAX:
+    if throttle.worked_seconds > UNPAUSED_SECONDS and throttle.paused_seconds < PAUSED_SECONDS_MAX:
         throttle.rest()
 
 

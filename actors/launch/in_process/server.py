@@ -95,9 +95,10 @@ class InProcessServer:
             Path(os.devnull) if read_only else directory.path / "log" / "query.log", SERVER_ID
         )
         cleanup.callback(query_log.close)
-        poller, self._query_threads = Poller(), QueryThreads(fail)
+        poller = Poller()
         cleanup.callback(poller.close)
         mailbox = Mailbox(poller.wake)
+        self._query_threads = QueryThreads(fail, is_loop_busy=mailbox.is_busy)
         surroundings = ServerEnvironment(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,

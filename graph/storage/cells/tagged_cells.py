@@ -9,7 +9,7 @@ number of cells with each tag.
 from __future__ import annotations
 
 from array import array
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Any
 
@@ -227,7 +227,7 @@ class TaggedCells:
         is_suspect = heap.retired or suspect > max(part * heap.size_bytes, _GARBAGE_BYTES_MIN)
         return is_suspect and self._has_room_to_rebuild()
 
-    def compact(self, part: float) -> None:
+    def compact(self, part: float, pause: Callable[[], None] = lambda: None) -> None:
         """Move the values to a new heap if more than the fraction ``part`` of it is garbage."""
         heap, size = self.heap, self.heap.size_bytes
         used = self.used_tags()
@@ -235,7 +235,7 @@ class TaggedCells:
         sample = heap.peek(unused[:: len(unused) // SLICE_KEYS + 1]).tolist()
         garbage = sum(map(value_bytes, sample)) * len(unused) // max(len(sample), 1)
         if heap.retired or garbage > part * size:
-            self._rebuild_heap(used, retire=True)
+            self._rebuild_heap(used, retire=True, pause=pause)
         else:  # half of the garbage found counts toward the next scan
             self._lost, self._searched_bytes = 0, size - garbage // 2
 
@@ -263,7 +263,9 @@ class TaggedCells:
             used[cells[rows]] = tags[rows]
         return used
 
-    def _rebuild_heap(self, used: TagArray, *, retire: bool) -> None:
+    def _rebuild_heap(
+        self, used: TagArray, *, retire: bool, pause: Callable[[], None] = lambda: None
+    ) -> None:
         """Build a new heap of the ``used`` values.
 
         ``retire`` first frees the old heap's string dictionary. Set it if the roots that use the
@@ -276,6 +278,7 @@ class TaggedCells:
         if retire:
             old.retire()
         for start in range(0, len(kept), SLICE_KEYS):
+            pause()
             some = kept[start : start + SLICE_KEYS]
             values, are_strings = old.peek(some), used[some] == STRING
             if repeated:

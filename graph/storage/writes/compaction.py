@@ -34,16 +34,22 @@ _Piece = TypeVar("_Piece", bound=Chunked | Topology)
 
 
 def compact(
-    root: RootState, *, thorough: bool = False, goes_on: Callable[[], bool] = lambda: True
+    root: RootState,
+    *,
+    thorough: bool = False,
+    goes_on: Callable[[], bool] = lambda: True,
+    pause: Callable[[], None] = lambda: None,
 ) -> bool:
     """Compact a root's wasteful columns and arrays, and return whether there were any.
 
     With ``thorough``, no fraction of garbage or stale data is tolerated.
 
     Only the thread that may change ``root`` may call it. It ends early when ``goes_on`` is false.
+    ``pause`` is called between the slices of a large heap.
     """
     changed = False
-    for step in _steps(root, 0.0 if thorough else GARBAGE_PART, 0.0 if thorough else STALE_PART):
+    garbage_part, stale_part = (0.0, 0.0) if thorough else (GARBAGE_PART, STALE_PART)
+    for step in _steps(root, garbage_part, stale_part, pause):
         step()
         changed = True
         if not goes_on():
@@ -102,7 +108,9 @@ def _chosen(piece: _Piece, old: _Piece, new: _Piece) -> _Piece:
     return new if piece is old else piece
 
 
-def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[Callable[[], None]]:
+def _steps(
+    root: RootState, garbage_part: float, stale_part: float, pause: Callable[[], None]
+) -> Iterator[Callable[[], None]]:
     for table, own in (
         (root.labels_members, root.own_labels),
         (root.node_columns, root.own_node_columns),
@@ -114,7 +122,7 @@ def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[
             heap_bytes = array.heap.size_bytes if isinstance(array, Column) else 0
             if heap_bytes < array.memory_bytes() and SPARE_MEMORY.has_room(array.memory_bytes()):
                 yield partial(_make_sparse, root, own, name)
-        yield from _table_steps(own() if thin else table, own, garbage_part, stale_part)
+        yield from _table_steps(own() if thin else table, own, garbage_part, stale_part, pause)
     for piece, own_piece in ((root.alive, root.own_alive), (root.table, root.own_table)):
         if piece.stale_part() > stale_part:
             yield own_piece().leave_flat
@@ -130,13 +138,17 @@ def _make_sparse(root: RootState, own: Callable[[], CellTable[Any]], name: int) 
 
 
 def _table_steps(
-    table: CellTable[Any], own: Callable[[], CellTable[Any]], garbage_part: float, stale_part: float
+    table: CellTable[Any],
+    own: Callable[[], CellTable[Any]],
+    garbage_part: float,
+    stale_part: float,
+    pause: Callable[[], None],
 ) -> Iterator[Callable[[], None]]:
     if table.sparse.may_have_garbage(garbage_part):
-        yield partial(own().own_sparse().compact, garbage_part)
+        yield partial(own().own_sparse().compact, garbage_part, pause)
     for name, array in list(table.arrays.items()):
         if isinstance(array, Column) and array.may_have_garbage(garbage_part):
             table = own()
-            yield partial(table.own_array(name).compact, garbage_part)
+            yield partial(table.own_array(name).compact, garbage_part, pause)
         if table.arrays[name].stale_part() > stale_part:
             yield own().own_array(name).leave_flat

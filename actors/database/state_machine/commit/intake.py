@@ -181,7 +181,7 @@ class Intake:
                 result = finished.finished.write.results[0]
                 (self._write_parts if result.parts else self._succeed)(context, result)
         except Locked as locked:
-            self._locked[context] = locked.keys
+            self._locked[context], context.has_queued = locked.keys, True
         except BlockedByLongWrite:
             self.long_writes.hold(context)
         except Overran:

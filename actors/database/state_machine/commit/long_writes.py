@@ -34,6 +34,7 @@ from rayft.actors.database.execution.context import OpenTransaction, RequestCont
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import timed_out
+from rayft.actors.database.execution.query_threads import give_way
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.runs import WriteRunner, applied
@@ -57,6 +58,9 @@ REMEMBERED_MAX = 64
 CATCH_UP_ROUNDS = 8
 # The fixed cost of applying a step, expressed as a number of rows.
 ROWS_PER_STEP = 8
+# A batch of ``CALL { } IN TRANSACTIONS`` with this many rows is a long write. Each batch may be
+# quick, but one follows the other, and together they would occupy the state machine's thread.
+BATCH_ROWS_MIN = 256
 
 
 @dataclass(slots=True, eq=False)
@@ -166,7 +170,7 @@ class LongWrites:
             command, schema = prepared.schema_command, context.database.head.schema
             reads_data = command.action == "create" or command.body is not None or schema.is_closed
             return reads_data and _is_large(context.database)
-        if prepared.shape.analysed.uses_gds:
+        if prepared.shape.analysed.uses_gds or _is_large_batch(context):
             return True
         size = self._was_long.get(_plan_key(context)) if self._was_long else None
         return size is not None and 2 * context.request.size >= size
@@ -281,6 +285,7 @@ class LongWrites:
         try:
             self._execute(write, attempt)
             for part in attempt.write.parts:
+                give_way()
                 root, attempt.write.applied = applied(attempt.write, attempt.start), None
                 matrices = self._log_format() >= formats.MATRIX_COLUMNS
                 part.encoded = encode(part.write_set, matrices=matrices)
@@ -289,9 +294,10 @@ class LongWrites:
                 # next long write may begin right after this one.
                 self._pack(write, attempt, root, runtime.clock() - started)
                 if write.context.database.gains_by_compacting(root):
-                    compact(root)
+                    compact(root, pause=give_way)
                 attempt.fork = WriteFork(root, part.write_set)
             for _ in range(CATCH_UP_ROUNDS):
+                give_way()
                 attempt.catch_up()
         except GraphError as error:
             attempt.error = error.with_traceback(None)  # see ``DraftEntry.fail``
@@ -343,6 +349,11 @@ class LongWrites:
         if attempt.error is None:
             attempt.seconds = seconds
             self._remember(context, seconds)
+            # A quick batch respects locks, as a short write does. If it meets one, it waits, and
+            # then runs again as a short write.
+            if seconds <= limits.TRIAL_SECONDS and _is_large_batch(context):
+                assert context.transaction is not None, "every long write belongs to one"
+                attempt.write.waits_for_locks = not context.transaction.has_outside_effects
 
     # ----------------------------------------------------------------- ending
 
@@ -414,6 +425,11 @@ def _own_read_set(context: RequestContext) -> ReadSet:
 
 def _is_to_stop(write: LongWrite, attempt: WriteAttempt) -> bool:
     return write.transaction.should_stop() or write.attempt is not attempt
+
+
+def _is_large_batch(context: RequestContext) -> bool:
+    rows = 0 if context.prepared is None else context.prepared.argument.length
+    return rows >= BATCH_ROWS_MIN and not context.has_queued
 
 
 def _is_large(database: ServerDatabase) -> bool:

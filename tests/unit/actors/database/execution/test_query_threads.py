@@ -103,3 +103,41 @@ def test_the_threads_of_a_burst_end_while_short_tasks_go_on(tasks, monkeypatch) 
     together.wait(PATIENCE_SECONDS)
     assert len(set(threads)) == 4
     eventually(lambda: tasks.run_short() and sum(thread.is_alive() for thread in threads) <= 1)
+
+
+class FakeTime:
+    """Clocks that advance only when a task computes or sleeps."""
+
+    def __init__(self) -> None:
+        self.computed = self.slept = 0.0
+
+    def monotonic(self) -> float:
+        return self.computed + self.slept
+
+    def thread_time(self) -> float:
+        return self.computed
+
+    def sleep(self, seconds: float) -> None:
+        self.slept += seconds
+
+
+@pytest.mark.parametrize(
+    ("steps", "backlog_seconds", "slept_seconds"),
+    [(4, 9.0, 0.0), (100, 0.0, 0.0), (100, 0.05, 0.05), (100, 9.0, 0.3)],
+    ids=["short task", "idle loop", "burst", "overload"],
+)
+def test_a_long_task_gives_way_to_the_loop_but_does_not_starve(
+    monkeypatch: pytest.MonkeyPatch, steps: int, backlog_seconds: float, slept_seconds: float
+) -> None:
+    monkeypatch.setattr(query_threads, "time", clock := FakeTime())
+    ended: queue.SimpleQueue[BaseException | None] = queue.SimpleQueue()
+
+    def task() -> None:
+        for _ in range(steps):
+            clock.computed += 0.001
+            checkpoint()
+        ended.put(None)
+
+    QueryThreads(ended.put, is_loop_busy=lambda: clock.slept < backlog_seconds).submit(task)
+    assert ended.get(timeout=PATIENCE_SECONDS) is None
+    assert clock.slept == pytest.approx(slept_seconds, abs=0.003)

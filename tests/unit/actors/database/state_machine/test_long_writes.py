@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import itertools
 from typing import Any
 
@@ -13,6 +14,7 @@ from rayft.actors.database.execution.failures import terminated
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, Commit, Request
 from rayft.actors.database.state_machine import replica
+from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.bolt import status as codes
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.storage.digest import digest
@@ -156,6 +158,48 @@ def test_a_long_batch_holds_up_only_writes_to_what_it_sees(
         assert (bench.status(second) is None) == (name in waiting), name
         bench.finish()
         assert (bench.status(first), bench.status(second)) == (Status.DONE, Status.DONE)
+
+
+def test_a_long_write_holds_up_only_writes_to_the_keys_in_its_rows() -> None:
+    long = "UNWIND [1, 8] AS id MERGE (p:P {id: id}) SET p.x = 0"
+    bench = Bench()
+    bench.write(long + LONG)
+    taking = "CREATE (:P {id: 8})"
+    assert bench.status(bench.write(SMALL["create P"])) is Status.DONE
+    assert bench.status(bench.write(taking)) is None
+    bench.finish()
+    assert bench.contents() == Bench(SMALL["create P"], long, taking).contents()
+
+
+@pytest.mark.parametrize("ending", ["", LONG])
+def test_a_statement_in_batches_is_freed_without_the_garbage_collector(ending: str) -> None:
+    bench = Bench()
+    gc.disable()
+    try:
+        bench.write("MATCH (p:P) CALL (p) { SET p.x = 0 } IN TRANSACTIONS OF 2 ROWS" + ending)
+        bench.finish()
+        runs = [one for one in gc.get_objects(0) if type(one) is BatchedRun]
+        assert not [run for run in runs if run._executor is bench.leader.executor]
+    finally:
+        gc.enable()
+
+
+def test_a_quick_batch_of_many_rows_runs_beside_others_and_respects_locks(monkeypatch: Any) -> None:
+    monkeypatch.setattr(limits, "TRIAL_SECONDS", 60.0)
+    bench = Bench("UNWIND range(4, 300) AS i CREATE (:P {id: i, x: i})")
+    bench.leader.for_readers = None
+    holder = bench.machines.begin()
+    bench.machines.run(holder, "MATCH (p:P {id: 1}) SET p.x = p.x + 1 RETURN p.x")
+    bench.leader.for_readers = []
+    batches = bench.write("MATCH (p:P) CALL (p) { SET p.x = p.x * 10 } IN TRANSACTIONS")
+    bench.leader.for_readers.pop()()
+    assert bench.status(bench.write(SMALL["count"])) is Status.DONE and bench.long_writes.writes
+    bench.finish()
+    assert bench.status(batches) is None
+    bench.machines.submit(commit := bench.machines.request(Commit, transaction=holder.id))
+    bench.finish()
+    assert (bench.status(commit), bench.status(batches)) == (Status.DONE, Status.DONE)
+    assert "['P'] [('id', 1), ('x', 20)]" in bench.contents()
 
 
 def test_a_write_that_outlasts_its_trial_makes_room_and_is_done_once() -> None:
