@@ -178,6 +178,19 @@ class QueryThreads:
             self._tasks.append(task)
             self._offer(self._first)
 
+    def pause(self, seconds: float) -> None:
+        """Let a throttled job sleep, and then give way for at most as long again."""
+        time.sleep(seconds)
+        self._await_loop(min(seconds, GIVE_WAY_SECONDS_MAX))
+
+    def _await_loop(self, seconds_max: float) -> float:
+        """Sleep while the loop is busy, and return for how long."""
+        began, slept = time.monotonic(), 0.0
+        while slept + GIVE_WAY_POLL_SECONDS <= seconds_max and self._is_loop_busy():
+            time.sleep(GIVE_WAY_POLL_SECONDS)
+            slept = time.monotonic() - began
+        return slept
+
     def load(self) -> Load:
         """Count the tasks that wait, and those that have run for long."""
         return Load(sum(map(self._waiting, self._levels)), self._long)
@@ -290,12 +303,10 @@ class QueryThreads:
     def _give_way(self, thread: _QueryThread) -> None:
         if not self._is_loop_busy():
             return
-        cpu, began = time.thread_time(), time.monotonic()
+        cpu = time.thread_time()
         owed = thread.owed + GIVE_WAY_FACTOR * (cpu - thread.counted_cpu)
-        owed, slept = min(owed, GIVE_WAY_SECONDS_MAX), 0.0
-        while slept + GIVE_WAY_POLL_SECONDS <= owed and self._is_loop_busy():
-            time.sleep(GIVE_WAY_POLL_SECONDS)
-            slept = time.monotonic() - began
+        owed = min(owed, GIVE_WAY_SECONDS_MAX)
+        slept = self._await_loop(owed)
         thread.counted_cpu, thread.owed = cpu, max(owed - slept, 0.0)
         thread.waited += slept
 

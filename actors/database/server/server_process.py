@@ -173,7 +173,7 @@ class ServerProcess:
             query_load=self._query_threads.load,
             part_threads=PartThreads(usable_cores()),
             fail=self._fail,
-            pause=time.sleep,
+            pause=self._query_threads.pause,
             process_memory=RealMemory(),
             spill_files=SpillFiles(self._directory.path),
             log_query=event_file(self._directory.path / "log" / "query.log", settings.server_id),

@@ -105,7 +105,7 @@ class InProcessServer:
             part_threads=PartThreads(usable_cores()),
             fail=fail,
             spawn=self._spawn,
-            pause=time.sleep,
+            pause=self._query_threads.pause,
             process_memory=MeasuredMemory(),
             spill_files=SpillFiles(None if read_only else directory.path),
             log_query=query_log.append,

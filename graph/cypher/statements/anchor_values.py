@@ -7,6 +7,7 @@ parameters, as in ``(n {id: $id})``, or in ``(n {id: row.id})`` after ``UNWIND $
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import chain
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
@@ -111,9 +112,7 @@ class AnchorFinder:
             lists = [self._values(item) for item in expression.items]
         if lists is None or not all(type(one) is list for one in lists):
             return None
-        return (
-            None if sum(map(len, lists)) > self._values_max else [v for one in lists for v in one]
-        )
+        return None if sum(map(len, lists)) > self._values_max else list(chain(*lists))
 
 
 def _conjuncts(test: s.Expression | None) -> list[s.Binary]:
@@ -140,9 +139,13 @@ def _id_in(value: Any) -> Any:
     return int(digits) if digits.isascii() and digits.isdigit() and len(digits) < 20 else ()
 
 
-def comparable(values: Iterable[Any]) -> set[Any]:
+def comparable(values: list[Any]) -> set[Any]:
     """Normalize values so that those equal in Cypher are equal in Python.
 
     Strings stay, numbers become floats, and other values are left out.
     """
+    if (kinds := set(map(type, values))) == {str}:
+        return set(values)
+    if kinds == {int}:
+        return set(map(float, values))
     return {v if isinstance(v, str) else float(v) for v in values if isinstance(v, _COMPARED)}

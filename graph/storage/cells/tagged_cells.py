@@ -74,6 +74,8 @@ _SMALL_HEAP_BYTES = 1024 * 1024
 # The maximum number of heap values to sample when estimating their total size.
 _SAMPLE_VALUES = 1_024  # drawn: 1..16
 TagArray = npt.NDArray[np.uint8]
+# The number of values that a compaction moves between two pauses. They take a few milliseconds.
+_MOVED_AT_ONCE = 2_048  # drawn: 2..5
 
 
 class TaggedCells:
@@ -277,9 +279,9 @@ class TaggedCells:
         repeated = old.retired
         if retire:
             old.retire()
-        for start in range(0, len(kept), SLICE_KEYS):
+        for start in range(0, len(kept), _MOVED_AT_ONCE):
             pause()
-            some = kept[start : start + SLICE_KEYS]
+            some = kept[start : start + _MOVED_AT_ONCE]
             values, are_strings = old.peek(some), used[some] == STRING
             if repeated:
                 numbers[some] = _encode_objects(values.tolist(), heap)[1]

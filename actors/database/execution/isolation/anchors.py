@@ -195,4 +195,4 @@ class ChangedEntities(NamedTuple):
         if key is BY_ID:
             return comparable(nodes.tolist())
         columns = (root.node_property(nodes[root.nodes_alive(nodes)], key) for root in self.roots)
-        return comparable(value for column in columns for value in column.to_list())
+        return comparable([value for column in columns for value in column.to_list()])
