@@ -280,7 +280,8 @@ def read_set_of(prepared: Prepared, parameters: Mapping[str, Any] | None = None)
         found.keys.add(_ANY)
     if found.given and parameters is not None and set(map(type, parameters.values())) <= _SCALARS:
         found.given = not _note_rows(prepared.argument, found)
-    trees = (statement, shape.piece.clauses) if isinstance(shape, PieceShape) else (statement,)
+    # A batch gets its rows from an earlier snapshot, so the clauses that found them do not count.
+    trees = shape.piece.clauses if isinstance(shape, PieceShape) else (statement,)
     noted: set[int] = set()  # the anchored patterns, and those of CREATE, which match nothing
     if parameters is not None and not isinstance(shape, PieceShape):
         for part in statement.parts:

@@ -139,6 +139,9 @@ def test_only_writes_that_disturb_a_long_one_wait_and_the_outcome_is_serial(long
     ("rows", "body", "waiting", "passing"),
     [
         ("MATCH (x:P)", "DETACH DELETE x", ["set other", "link to P", "weigh L"], ["count E"]),
+        ("MATCH (x:P) WHERE x.id = 1", "SET x.x = 0", ["set x"], ["set x of Q", "create P"]),
+        ("MATCH (x:E)", "MATCH (p:P) SET x.n = p.x", ["set x", "create P"], ["count"]),
+        ("MATCH (x:E)", "SET x.n = COUNT { (x)--() }", ["link K"], ["create P"]),
         ("MATCH (x:Gone)", "SET x.n = x.n * 2", ["count E", "delete E"], ["count"]),
         ("MATCH (x:Gone) WITH [x] AS x", "FOREACH (e IN x | SET e.n = 5)", ["count E"], []),
         ("MATCH ()-[x:M]->()", "SET x.w = endNode(x).n", ["count E", "weigh M"], ["weigh L"]),
