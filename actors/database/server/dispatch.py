@@ -38,6 +38,7 @@ from rayft.actors.database.execution.backup import Backups
 from rayft.actors.database.execution.context import UNBOUND, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase, View
 from rayft.actors.database.execution.failures import failure, write_in_read_mode
+from rayft.actors.database.execution.query_threads import give_way
 from rayft.actors.database.execution.request_rules import accept, proceed
 from rayft.actors.database.past.space import limit_of, used_bytes
 from rayft.actors.database.past.states import PastState
@@ -190,6 +191,7 @@ class Dispatcher:
         except Exception as error:
             self._executor.fail(context, error)
             return
+        give_way()
         if then is not None:
             then(context, view)
         else:
