@@ -54,6 +54,7 @@ def test_all_requests_take_one_phase_before_any_takes_the_next():
 
 def test_those_behind_a_slow_phase_go_on_in_the_next_step_before_newer_ones():
     lanes = Lanes(seconds={"2b": PHASE_SECONDS})
+    lanes.scheduler.phase_requests_min = 1
     contexts = lanes.run(1, 2, 3, 4)
     assert lanes.scheduler.flush() > 0
     assert lanes.answered() == [[1, 2]]
@@ -63,6 +64,13 @@ def test_those_behind_a_slow_phase_go_on_in_the_next_step_before_newer_ones():
     assert lanes.taken == ["3b", "4b", "5a", "3c", "4c", "5b", "5c"]
     assert lanes.answered() == [[1, 2], [3, 4, 5]]
     assert [context.run_seconds for context in contexts] == [0, PHASE_SECONDS, 0, 0]
+
+
+def test_a_few_requests_share_a_step_even_if_its_time_is_up():
+    lanes = Lanes(seconds={"1a": PHASE_SECONDS})
+    lanes.run(1, 2, 3, 4, 5)
+    assert lanes.scheduler.flush() > 0
+    assert lanes.answered() == [[1, 2, 3, 4]]
 
 
 def test_an_error_ends_only_its_own_request():

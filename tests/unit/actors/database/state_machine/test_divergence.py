@@ -405,7 +405,7 @@ def test_a_costly_digest_is_taken_less_often(
 @pytest.mark.parametrize(
     ("tick", "is_urgent", "slept", "pause_counts"),
     [
-        pytest.param(0.001, False, 0, [0], id="a cheap one"),
+        pytest.param(0.0005, False, 0, [0], id="a cheap one"),
         pytest.param(1, False, 0, range(9, 20), id="a costly one, also within a chunk"),
         pytest.param(1, True, 0, [0], id="an urgent one"),
         pytest.param(1, False, 100, [3], id="pauses have a limit"),
