@@ -244,7 +244,7 @@ class RaftCore:
             return -1
         if lease.is_endless(self._state):
             return commit_index if commit_index >= leadership.lease_start else -1
-        return commit_index if lease.holds(leadership, now_ms, commit_index) else -1
+        return commit_index if lease.is_valid(leadership, now_ms, commit_index) else -1
 
     @property
     def lease_until_ms(self) -> float:

@@ -309,7 +309,7 @@ def handle_read_index(state: State, message: ReadIndex) -> None:
     progress = leadership.progress.get(message.witness)
     if progress is not None:
         progress.commit_wanted = state.log.last_index
-    if lease.holds(leadership, state.now_ms, state.log.commit_index) or _is_confirmed_by(
+    if lease.is_valid(leadership, state.now_ms, state.log.commit_index) or _is_confirmed_by(
         state, leadership, message.witness
     ):
         state.reads.append(ReadReady(message.token, state.log.commit_index))

@@ -31,9 +31,9 @@ from rayft.actors.raft.state import Leadership, State
 __all__ = [
     "begin_promise",
     "give_up",
-    "holds",
     "is_endless",
     "is_promised",
+    "is_valid",
     "relied_on_until",
     "wanted_ms",
 ]
@@ -66,7 +66,7 @@ def relied_on_until(asked_ms: int, promised_ms: int) -> int:
     return asked_ms + max(promised_ms * 3 // 4 - _ROUNDING_MS, 0)
 
 
-def holds(leadership: Leadership, now_ms: int, commit_index: int) -> bool:
+def is_valid(leadership: Leadership, now_ms: int, commit_index: int) -> bool:
     """Whether the lease lets a read from before ``now_ms`` skip the heartbeat round.
 
     Any thread may call this, provided that it reads the clock first and ``commit_index`` second.

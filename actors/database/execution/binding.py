@@ -130,7 +130,7 @@ class Binder:
             self._bindings[key], self._queries[shape] = bound, query
         return bound
 
-    def holds(self, bound: Bound, record: DatabaseRecord) -> bool:
+    def is_valid(self, bound: Bound, record: DatabaseRecord) -> bool:
         """Whether ``bound`` is still valid: privileges and database record are unchanged."""
         return bound.version == self.guard.version and bound.record is record
 

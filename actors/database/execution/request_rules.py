@@ -79,7 +79,7 @@ def proceed(executor: Executor, context: RequestContext) -> bool:
     if request.metadata and isinstance(transaction.request, Begin):
         transaction.request.metadata = request.metadata
     bound, record = transaction.bound, transaction.database.record
-    if bound is not None and not executor.binder.holds(bound, record):
+    if bound is not None and not executor.binder.is_valid(bound, record):
         executor.guard.check_rights(request, record, tuple(transaction.rights))
     if transaction.view is None or transaction.needs_log():
         return True

@@ -81,7 +81,7 @@ class Listener:
         return int(self.sockets[0].getsockname()[1])
 
     def balance_at(self, place: str) -> None:
-        """Start distributing connections to the gateway's other processes (``load_balancing.py``)."""
+        """Start distributing connections to the gateway's other processes."""
         try:
             self.balancer = LoadBalancer(place, self.admission)
         except OSError as error:
