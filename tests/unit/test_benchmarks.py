@@ -32,6 +32,7 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "sampling": (["--nodes=300", "--batch=20", "--rounds=1"], {}, 5),
     "small_statements": (["200"], {"_DRAWS": 3}, 20),
     "storage": ([], {"NODES": 3_000, "RELATIONSHIPS": 6_000, "REPEATS_MAX": 2}, 20),
+    "vector_search": (["--size=100", "--without-peer"], {"QUERIES": 3}, 3),
 }
 WITH_SERVERS = {
     "analytics",
