@@ -38,6 +38,13 @@ from tests.tck.runner import Failed, run_scenario
 FOLDER = Path(os.environ.get("RAYFT_TCK", "../shared/tck"))
 # The scenarios that Rayft does not follow on purpose, and why.
 DIFFERENCES = {"[5] Fail for `size()` on paths": "a path has a size, as in Memgraph"}
+# In these features, openCypher has changed the class of an error since the tag 2024.3. A checkout
+# of that tag has no ``corrections.txt``.
+_RECLASSIFIED = {
+    "ReturnSkipLimit1": ("SyntaxError", "ArgumentError"),
+    "ReturnSkipLimit2": ("SyntaxError", "ArgumentError"),
+    "List11": ("ArgumentError", "Error"),
+}
 
 
 class _Counts:
@@ -134,8 +141,9 @@ def scenarios_in(folders: list[Path]) -> Iterator[tuple[Scenario, Path, tuple[st
             graphs = FOLDER / "graphs"
         for path in sorted((features if folder == home else folder).rglob("*.feature")):
             root = features if features in path.parents else folder
+            default = None if corrections else _RECLASSIFIED.get(path.stem)
             for scenario in read_feature(path, root):
-                yield scenario, graphs, corrections.get((scenario.feature, scenario.name))
+                yield scenario, graphs, corrections.get((scenario.feature, scenario.name), default)
 
 
 def problem_of(
