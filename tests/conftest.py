@@ -8,6 +8,7 @@ compiled (``PYTHONDONTWRITEBYTECODE``), each would compile the whole project aga
 from __future__ import annotations
 
 import faulthandler
+import fcntl
 import gc
 import json
 import os
@@ -15,8 +16,10 @@ import resource
 import runpy
 import signal
 import sys
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from functools import lru_cache
 from pathlib import Path
+from time import monotonic
 
 import pytest
 from hypothesis import settings
@@ -24,6 +27,9 @@ from hypothesis.internal.conjecture import providers
 
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
+
+# The idle threads of OpenBLAS spin, on cores that other tests need.
+os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
 
 # macOS allows 256 open files, and the servers of past tests keep theirs until they are collected.
 _soft, _hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -33,9 +39,9 @@ if 0 <= _soft < 4096 <= _hard:
 settings.register_profile("no deadline", deadline=None)
 settings.load_profile("no deadline")
 
-# In CI, Hypothesis is seeded. But it also draws the literals of the modules that happen to be
-# imported, so examples would depend on the tests that ran before. It has no setting against that.
-if os.environ.get("CI") and hasattr(providers, "_local_constants"):
+# Hypothesis parses all modules that happen to be imported, to draw their literals. That is slow,
+# and even seeded examples would depend on the tests that ran before. It has no setting against it.
+if hasattr(providers, "_local_constants"):
     providers._get_local_constants = lambda: providers._local_constants
 
 # With ``--dist loadfile`` each file goes to one process; those of this folder go to the same one.
@@ -69,6 +75,32 @@ def pytest_collection():
     gc.disable()  # nearly all that the collection makes stays to the end
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(collector):
+    """One process at a time imports a file of tests, so that only the first one compiles it."""
+    if not isinstance(collector, pytest.Module):
+        return (yield)
+    with collector.path.open("rb") as file:
+        with suppress(OSError):  # NFS locks only files that are open for writing
+            fcntl.flock(file, fcntl.LOCK_EX)
+        return (yield)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config, items):
+    """In a parallel run, spread the files that start clusters among the other files.
+
+    Clusters often wait, and other tests then use the cores. The run ends with short files.
+    """
+    if not hasattr(config, "workerinput"):
+        return
+    clusters = dict.fromkeys(item.path for item in items if item.get_closest_marker("cluster"))
+    others = dict.fromkeys(item.path for item in items if item.path not in clusters)
+    positions = {path: number / len(others) for number, path in enumerate(others)}
+    positions |= {path: 0.7 * number / len(clusters) for number, path in enumerate(clusters)}
+    items.sort(key=lambda item: positions[item.path])
+
+
 def pytest_collection_finish():
     """Keep the collected tests from the garbage collector, which would visit them in each test."""
     gc.freeze()
@@ -82,11 +114,16 @@ def pytest_timeout_set_timer(item, settings):
     The timeout itself is only an exception. It does not reach C code, Hypothesis and asyncio catch
     it, and the clean-up behind it may wait again. This timer needs nothing of the interpreter.
     """
-    seconds = settings.timeout + GRACE_SECONDS
-    faulthandler.dump_traceback_later(seconds, exit=True, file=item.config.stash[STDERR])
+    _set_timer(settings.timeout + GRACE_SECONDS, item.config.stash[STDERR], int(monotonic()))
 
 
-def pytest_runtest_logfinish():
+@lru_cache(maxsize=1)
+def _set_timer(seconds, file, current_second):
+    """Tests that begin in the same second share a timer, because each timer starts a thread."""
+    faulthandler.dump_traceback_later(seconds, exit=True, file=file)
+
+
+def pytest_sessionfinish():
     faulthandler.cancel_dump_traceback_later()
 
 
