@@ -24,6 +24,7 @@ import re
 import stat
 from collections.abc import Iterable
 from dataclasses import MISSING, astuple, dataclass, fields
+from functools import lru_cache
 from typing import Any, NoReturn
 
 from rayft.actors.base.errors import RayftError
@@ -143,6 +144,7 @@ def is_whole_number(value: object) -> bool:
 _Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 
 
+@lru_cache(maxsize=256)  # a server compares its members' hosts in each sweep
 def _address(host: str) -> _Address | None:
     """Parse ``host`` as an IP address; None if it is not one. IPv4-mapped IPv6 becomes IPv4."""
     try:

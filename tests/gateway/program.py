@@ -19,6 +19,9 @@ from typing import Any
 
 import uvloop
 
+from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
+
+# isort: split
 from rayft.actors.base import limits
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings

@@ -66,15 +66,17 @@ class RealServers(LittleCluster):
     async def run(self) -> None:
         """Keep them going."""
         loop = asyncio.get_running_loop()
-        last = loop.time()
+        last, ticked = loop.time(), 0.0
         while True:
             # When this process was held up, time stood still: no server was silent meanwhile.
             self.now += min(loop.time() - last, TICK_SECONDS)
             last = loop.time()
-            self.tick()
+            if self.now - ticked >= TICK_SECONDS:
+                ticked = self.now
+                self.tick()
             self._news.clear()
             self.settle()
-            try:
-                await asyncio.wait_for(self._news.wait(), PUMP_SECONDS)
-            except TimeoutError:
-                continue
+            timer = loop.call_later(PUMP_SECONDS, self._news.set)
+            await asyncio.sleep(0)  # a request from within ``settle`` must not starve other tasks
+            await self._news.wait()
+            timer.cancel()

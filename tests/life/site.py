@@ -106,6 +106,7 @@ class Site(BoltCluster):
         async def hurry() -> None:
             while True:
                 self._ahead += 0.05
+                self._news.set()
                 await asyncio.sleep(0.002)
 
         task = asyncio.run_coroutine_threadsafe(hurry(), self._loop)

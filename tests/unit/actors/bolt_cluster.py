@@ -32,6 +32,7 @@ from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply
 
 PUMP_SECONDS = 0.002
+IDLE_SECONDS = 0.01  # the pump's interval when there has been no request for a tick
 TICK_SECONDS = 0.05
 WAIT_SECONDS = 60.0  # of a test, for anything
 
@@ -74,6 +75,7 @@ class BoltCluster:
         self.routers: dict[int, Router] = {}
         self.ports: dict[int, int] = {}
         self._news = asyncio.Event()
+        self._asked_at = 0.0
         self._listeners: dict[int, asyncio.Server] = {}
         self._sessions: dict[int, set[BoltProtocol]] = {}  # by server
         self._thread = threading.Thread(target=self._run, daemon=True)
@@ -235,6 +237,7 @@ class BoltCluster:
         if not server.handle.alive:
             raise ConnectionError
         server.handle.assembly.dispatcher.submit(gateway, decode_requests(data))
+        self._asked_at = self._loop.time()
         self._news.set()
 
     async def _pump(self) -> None:
@@ -253,7 +256,8 @@ class BoltCluster:
                 if is_due:
                     group.tick()
                 group.settle()
-            try:
-                await asyncio.wait_for(self._news.wait(), PUMP_SECONDS)
-            except TimeoutError:
-                continue
+            is_idle = self._loop.time() - self._asked_at > TICK_SECONDS
+            timer = self._loop.call_later(IDLE_SECONDS if is_idle else PUMP_SECONDS, self._news.set)
+            await asyncio.sleep(0)  # a request from within ``settle`` must not starve other tasks
+            await self._news.wait()
+            timer.cancel()
