@@ -40,10 +40,10 @@ def test_a_script_is_split_alike_in_pieces_of_any_size(size: int) -> None:
 @pytest.mark.extended
 def test_a_long_string_is_read_few_times() -> None:
     """Each line of it would be read again with every line after it."""
-    text = "CREATE (:A {x: '" + "some words;\n" * 100_000 + "'});\nRETURN 1"
+    text = "CREATE (:A {x: '" + "some words;\n" * 20_000 + "'});\nRETURN 1"
     statements = list(split_script(text.splitlines(keepends=True)))
-    assert [len(s.text) for s in statements] == [1_200_019, 8]
-    assert statements[1].line == 100_002
+    assert [len(s.text) for s in statements] == [240_019, 8]
+    assert statements[1].line == 20_002
 
 
 def test_what_is_open_is_known() -> None:

@@ -61,18 +61,18 @@ def test_strings_that_repeat_are_tested_alike(people: Graph, test: str) -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("limit", [1, 63, 64, 65, 700, 5_000])
 @pytest.mark.parametrize(
     "pattern", ["(a:P)", "(a:P)-->(b)", "(a:P)-->(b)<--(c)", "(a:P)-->(b) WHERE a.age = 3"]
 )
-def test_a_limit_gives_the_first_rows(people: Graph, pattern: str, limit: int) -> None:
+def test_a_limit_gives_the_first_rows(people: Graph, pattern: str) -> None:
     text = f"MATCH {pattern} RETURN a.id"
-    first = people.run(f"{text} LIMIT {limit}")
-    assert len(first) == min(limit, people.value(f"MATCH {pattern} RETURN count(*)"))
-    for rows in (1_000, 8_192):
-        other = Graph(chunk_rows=rows)
-        other.root = people.root
-        assert set(other.run(f"{text} LIMIT {limit}")) <= set(people.run(text))
+    all_rows, count = set(people.run(text)), people.value(f"MATCH {pattern} RETURN count(*)")
+    for limit in (1, 63, 64, 65, 700, 5_000):
+        assert len(people.run(f"{text} LIMIT {limit}")) == min(limit, count)
+        for rows in (1_000, 8_192):
+            other = Graph(chunk_rows=rows)
+            other.root = people.root
+            assert set(other.run(f"{text} LIMIT {limit}")) <= all_rows
 
 
 def test_a_group_that_reads_have_merged_is_the_same_group() -> None:

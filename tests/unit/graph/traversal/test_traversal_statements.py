@@ -94,8 +94,7 @@ def test_each_syntax_follows_a_chain(method, first_id):
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("name", METHODS)
-def test_a_method_changes_no_answer(name):
+def test_a_method_changes_no_answer():
     texts = [
         *SEARCHES,
         "MATCH p = (a)-[*]-() RETURN [r IN relationships(p) | id(r)]",
@@ -111,8 +110,9 @@ def test_a_method_changes_no_answer(name):
     for graph in [tangle(1), tangle(2)]:
         with forced("python"), patch.object(blocks, "_NARROW_BLOCKS", 99):
             expected = ask(graph, texts)
-        with forced(name):
-            assert ask(graph, texts) == expected
+        for name in METHODS:
+            with forced(name):
+                assert ask(graph, texts) == expected, name
 
 
 @pytest.mark.extended
