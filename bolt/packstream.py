@@ -16,7 +16,7 @@ Reading goes over one whole message held in ``bytes``, so that every check is a 
 length. A declared size is accepted only if that many bytes remain (each element takes at least
 one), and it is never used to allocate memory. Depth and the number of elements are counted against
 :class:`~bolt.limits.Limits`. :func:`skip` makes the same checks as :func:`unpack`, UTF-8 included,
-and builds nothing: the gateway validates parameters which only a server turns into values.
+and keeps nothing: the gateway validates parameters which only a server turns into values.
 
 Source: https://neo4j.com/docs/bolt/current/packstream/.
 """
@@ -30,6 +30,7 @@ from struct import error as StructError
 from typing import Any
 from uuid import UUID
 
+from rayft.bolt import row_lists
 from rayft.bolt.errors import CutShortError, PackStreamError
 from rayft.bolt.limits import AUTHENTICATED, Limits
 
@@ -71,12 +72,14 @@ _FLOATS = 64
 _FLOATS_BYTES = 9 * _FLOATS
 _FLOAT_MARKERS = bytes((_FLOAT,)) * _FLOATS
 _read_floats = Struct(">" + _FLOATS * "xd").unpack_from
+# From this many items on, a list is read by ``row_lists.py``.
+_ROWS_MIN = 40
 
 
 class _UnpackState:
     """The state of one recursive call of ``unpack`` or ``skip``."""
 
-    __slots__ = ("elements", "elements_max", "end", "hook", "read_floats")
+    __slots__ = ("elements", "elements_max", "end", "hook", "read_floats", "scanned")
 
     def __init__(
         self,
@@ -89,6 +92,7 @@ class _UnpackState:
         self.elements_max = self.elements = limits.elements_max
         self.hook = hook
         self.read_floats = read_floats
+        self.scanned = 0  # the end of the bytes that ``row_lists.py`` has looked at
 
     def take(self, count: int, least_bytes: int, at: int, depth: int) -> None:
         """Check a container of ``count`` elements against the remaining bytes and the limits.
@@ -308,11 +312,38 @@ def _sized(data: bytes, at: int, marker: int, end: int) -> tuple[int, int]:
     return start, start + size
 
 
+def _read_rows(
+    data: bytes, at: int, count: int, depth: int, reading: _UnpackState, items: list[Any] | None
+) -> tuple[int, int]:
+    """Read leading items of a long list in bulk. Return the next offset and the remaining count.
+
+    A window may reach beyond its list. Lists that begin in it get none, so the time stays linear.
+    """
+    if at < reading.scanned or depth <= row_lists.DEPTH_MAX or not _is_container(data[at]):
+        return at, count
+    while count >= _ROWS_MIN:
+        reading.scanned = at + row_lists.WINDOW_BYTES
+        values, elements, stop = row_lists.leading_items(data, at, count)
+        reading.take(elements, 0, at, depth)
+        if items is not None:
+            items += values
+        at, count = stop, count - len(values)
+        if len(values) < _ROWS_MIN:
+            break
+    return at, count
+
+
+def _is_container(marker: int) -> bool:
+    return 0x90 <= marker < 0xB0 or marker in _MAPS
+
+
 def _unpack_list(
     data: bytes, at: int, count: int, depth: int, reading: _UnpackState
 ) -> tuple[list[Any], int]:
     reading.take(count, count, at, depth)
     items: list[Any] = []
+    if count >= _ROWS_MIN:
+        at, count = _read_rows(data, at, count, depth, reading, items)
     append = items.append
     below = depth - 1
     while count >= _FLOATS and data[at : at + _FLOATS_BYTES : 9] == _FLOAT_MARKERS:
@@ -408,6 +439,8 @@ def _skip(data: bytes, at: int, depth: int, reading: _UnpackState) -> int:
     if marker < 0xA0 or marker in _LISTS:
         count, at = (marker & 15, at) if marker < 0xA0 else _sized_count(data, at, marker)
         reading.take(count, count, at, depth)
+        if count >= _ROWS_MIN:
+            at, count = _read_rows(data, at, count, depth, reading, None)
         while count >= _FLOATS and data[at : at + _FLOATS_BYTES : 9] == _FLOAT_MARKERS:
             at += _FLOATS_BYTES
             count -= _FLOATS
