@@ -69,10 +69,10 @@ STOP_WORDS: Final = frozenset(
 # A text is truncated to this many terms, so that one node cannot fill the index.
 TERMS_MAX: Final = 1_000_000
 
-_ASCII_WORDS = re.compile(
-    r"[A-Za-z0-9_]+"
-    r"(?:(?:(?<=[A-Za-z])[:.'](?=[A-Za-z])|(?<=[0-9])[,;.'](?=[0-9]))[A-Za-z0-9_]+)*"
-)
+# An ASCII text is split at blanks, after all characters outside of words have become blanks. That
+# is several times as fast as matching each word.
+_ASCII_BLANKED = re.sub(rb"[^\w:.',;]", b" ", bytes(range(256)))
+_OUTER_PUNCTUATION = re.compile(r"[:.',;](?!(?<=[A-Za-z][:.'])[A-Za-z]|(?<=[0-9][,;.'])[0-9])")
 _LETTER = r"[\p{Alphabetic}\p{M}--[\p{Han}\p{Hiragana}\p{Katakana}]]"
 _PART = r"[\p{Alphabetic}\p{M}\p{Nd}_--[\p{Han}\p{Hiragana}\p{Katakana}]]+"
 _WORDS = regex.compile(
@@ -112,7 +112,9 @@ _NORMALISERS: Final = {**_FOLDINGS, "german": case_folding.lower_german}
 
 def _tokens(text: str) -> list[str]:
     """Split a text into words, preserving their case."""
-    return (_ASCII_WORDS if text.isascii() else _WORDS).findall(text)
+    if text.isascii():
+        return _OUTER_PUNCTUATION.sub(" ", text.encode().translate(_ASCII_BLANKED).decode()).split()
+    return _WORDS.findall(text)  # type: ignore[no-any-return]
 
 
 def _words(text: str) -> list[str]:

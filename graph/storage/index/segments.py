@@ -240,7 +240,7 @@ def built(
             sizes += map(len, batch)
         terms, ranks = _ranked([*map(encode, known)])
         places = np.arange(len(ids)).repeat(sizes)
-        keys = ranks[np.array(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS
+        keys = ranks[np.fromiter(numbers, np.int64)] << _TERM_SHIFT | places << FREQUENCY_BITS
         keys.sort()
         bounds = _bounds(keys)
         postings = keys[bounds[:-1]] | np.minimum(bounds[1:] - bounds[:-1], FREQUENCY_MAX)
