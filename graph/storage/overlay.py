@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec import Struct
 
 from rayft.graph.storage.adjacency import Incident
+from rayft.graph.storage.base.keys import Key, key_of
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.base.nested_values import values_at
 from rayft.graph.storage.entity_changes import is_same
@@ -30,11 +31,14 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet, checked_values
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.vector import CHUNK_ROWS
 
 __all__ = ["NeedsRootError", "Overlay"]
 
 # Above this degree, expanding a node whose relationships have changed raises ``NeedsRootError``.
 _REWIRED_DEGREE_MAX = 1_024  # drawn: 0..4
+# The maximum number of results of index lookups that an overlay remembers.
+_STORED_MAX = 4_096  # drawn: 1..4
 _NO_LABELS: Mapping[str, bool] = {}
 _NO_VALUES: Mapping[str, Any] = {}
 
@@ -72,9 +76,12 @@ class Overlay:
         "_labels",
         "_lost",
         "_nodes",
+        "_rekeyed",
         "_relationships",
         "_rewired",
         "_root",
+        "_stored",
+        "_tables",
         "_type_names",
         "_unentered",
         "counters",
@@ -103,6 +110,12 @@ class Overlay:
         # For each non-unique index, the changed entities that its next lookup must add to
         # ``_entered``.
         self._unentered: dict[str, list[int]] = {}
+        # The nodes and relationships that may have lost a key under which they are indexed.
+        self._rekeyed: set[int] = set()
+        # Recent lookups in the root's unique indexes, by the name of the index and the key.
+        self._stored: dict[tuple[str, bytes], list[int]] = {}
+        # Maps a label and property keys, and then their values, to nodes that may have them.
+        self._tables: dict[tuple[str | None, tuple[str, ...]], dict[Key, list[int]]] = {}
         # The catalog decides the order of labels, keys and types in results.
         self._label_names = root.label_names
         self._type_names = root.type_names
@@ -113,6 +126,7 @@ class Overlay:
         taken = self.write_set, self.counters
         self.write_set = WriteSet([], [], allows_nested=self.write_set.allows_nested)
         self.counters = Counters()
+        self._stored.clear()
         self._nodes.fresh.clear()
         self._relationships.fresh.clear()
         return taken
@@ -217,6 +231,41 @@ class Overlay:
         others = (n for n in stored if n not in changed or (n not in added and has(n)))
         return merge(others, sorted(filter(has, added)))
 
+    def nodes_with(
+        self,
+        label: str | None,
+        keys: tuple[str, ...],
+        values: Sequence[Any],
+        spend: Callable[[int], None],
+    ) -> list[int]:
+        """Return a sorted superset of a label's nodes whose properties ``keys`` equal ``values``.
+
+        The first call hashes the values of all these nodes, and reports their number to ``spend``.
+        """
+        if (table := self._tables.get((label, keys))) is None:
+            root = self._root
+            spend(root.node_count if label is None else root.label_count(label))
+            table = self._tables[label, keys] = {}
+            start: int | None = 0
+            while start is not None:
+                spend(0)
+                ids, start = root.scan_nodes(label, start, CHUNK_ROWS)
+                columns = [map(key_of, root.node_property(ids, key).to_list()) for key in keys]
+                for node, stored in zip(ids.tolist(), zip(*columns, strict=True), strict=True):
+                    table.setdefault(stored, []).append(node)
+            for node in self._nodes.values.keys() - self._nodes.deleted:
+                self._add_to_tables(node)
+        found = () if None in (wanted := tuple(map(key_of, values))) else table.get(wanted, ())
+        return sorted(filter(self.has_node if label is None else self.label_test(label), {*found}))
+
+    def _add_to_tables(self, node: int) -> None:
+        for (_, keys), table in self._tables.items():
+            nodes = table.setdefault(
+                tuple([key_of(self.node_reader(key)(node)) for key in keys]), []
+            )
+            if node not in nodes[-1:]:
+                nodes.append(node)
+
     # topology
 
     def expander(self, direction: str, types: Types) -> Expander:
@@ -225,7 +274,7 @@ class Overlay:
     def _incident(self, stored: Expander, direction: str, types: Types, node: int) -> Incident:
         if node not in self._rewired:
             return stored(node)
-        relationships, neighbours = stored(node)
+        relationships, neighbours = ((), ()) if node in self._nodes.created else stored(node)
         if len(relationships) > _REWIRED_DEGREE_MAX:
             raise NeedsRootError
         deleted = self._relationships.deleted
@@ -274,7 +323,8 @@ class Overlay:
     def _between(
         self, stored: Connector, direction: str, types: Types, source: int, target: int
     ) -> tuple[list[int], int]:
-        found, looked_at = stored(source, target)
+        is_new = source in self._nodes.created or target in self._nodes.created
+        found, looked_at = ([], 0) if is_new else stored(source, target)
         if source in self._rewired and target in self._rewired:
             found = [each for each in found if each not in self._relationships.deleted]
             new = min(self._new_at(source, types), self._new_at(target, types), key=len)
@@ -294,21 +344,29 @@ class Overlay:
     def seeker(
         self, entity: str, label: str, keys: tuple[str, ...]
     ) -> Callable[[tuple[Any, ...]], list[int]]:
-        return partial(self._seek, self._root.range_index(entity, label, keys))
+        root = self._root
+        return partial(self._seek, root.serving_index(root.range_index(entity, label, keys)))
 
-    def _seek(self, info: IndexInfo, values: Sequence[Any]) -> list[int]:
-        found = self._root.index_lookup_one(info, values)
-        if not self._changed:
-            return found
-        for owner in self._unentered.pop(info.name, ()):
-            self._note_entry(info, equality_key(self._indexed(info, owner)), owner)
-        changed = (self._nodes if info.entity == NODE else self._relationships).values
-        keys = self._entered.get(info.name)
-        if keys and (entered := keys.get(equality_key(values))):
-            found = sorted({*found, *entered})
-        elif changed.keys().isdisjoint(found):
-            return found
+    def _seek(self, index: Index, values: Sequence[Any]) -> list[int]:
         key = equality_key(values)
+        return [] if key is None else self._holders(index, key)
+
+    def _holders(self, index: Index, key: bytes) -> list[int]:
+        """The sorted entities that have a key in an index. The caller must not change the list."""
+        info = index.info
+        name = info.name
+        if (found := self._stored.get((name, key))) is None:
+            found = self._root.lookup_key(index, key)
+            if index.unique and len(self._stored) < _STORED_MAX:
+                self._stored[name, key] = found
+        if name in self._unentered:
+            for owner in self._unentered.pop(name):
+                self._note_entry(info, equality_key(self._indexed(info, owner)), owner)
+        if name in self._entered and (entered := self._entered[name].get(key)):
+            found = sorted({*found, *entered})
+        if self._rekeyed.isdisjoint(found):
+            return found
+        changed = (self._nodes if info.entity == NODE else self._relationships).values
         return [
             owner
             for owner in found
@@ -347,16 +405,11 @@ class Overlay:
                 if values[0] is None:
                     continue
                 key = equality_key(values)
-                if key is not None and self._is_taken(index, key, values, owner):
+                if key is not None and self._holders(index, key) not in ([], [owner]):
                     raise NeedsRootError
                 self._note_entry(info, key, owner)
             elif index.ordered:
                 self._unentered.setdefault(info.name, []).append(owner)
-
-    def _is_taken(self, index: Index, key: bytes, values: list[Any], owner: int) -> bool:
-        if not (key in self._entered.get(index.info.name, ()) or self._root.lookup_key(index, key)):
-            return False
-        return self._seek(index.info, values) not in ([], [owner])
 
     def _note_entry(self, info: IndexInfo, key: bytes | None, owner: int) -> None:
         if key is not None:
@@ -380,18 +433,21 @@ class Overlay:
         if properties:
             for label in distinct:
                 self._enter(self._root.schema.by_label.get(label, ()), node)
+            if self._tables:
+                self._add_to_tables(node)
         return node
 
     def create_relationship(
         self, type_name: str, source: int, target: int, properties: Mapping[str, Any], merged: bool
     ) -> int:
         """Create a relationship and return its id. ``merged`` says that MERGE created it."""
-        _refuse_deleted(self._nodes, source)
-        _refuse_deleted(self._nodes, target)
+        if source in self._nodes.deleted or target in self._nodes.deleted:
+            raise NeedsRootError
         new = self._allocator.relationships(1)
         self.write_set.create_relationship(new, type_name, source, target, properties, merged)
         self._relationships.created[new] = (type_name, source, target)
-        self._type_names = _with_names(self._type_names, (type_name,))
+        if type_name not in self._type_names.ids:
+            self._type_names = self._type_names.with_names((type_name,))
         for end in {source, target}:
             self._rewired.setdefault(end, {}).setdefault(type_name, []).append(new)
         self._note_created(self._relationships, new)
@@ -437,7 +493,10 @@ class Overlay:
             entities.values[owner] = {**entities.values.get(owner, _NO_VALUES), **values}
             self.write_set.set_values(of_node, owner, values)
         if indexes:
+            self._rekeyed.add(owner)
             self._enter(indexes, owner)
+        if self._tables and of_node:
+            self._add_to_tables(owner)
 
     def _names_of(self, entity: str, owner: int) -> Sequence[str]:
         return self.labels_of(owner) if entity == NODE else self.relationship_entry(owner)[:1]
@@ -460,6 +519,7 @@ class Overlay:
         self._nodes.values.setdefault(node, {})
         self._labels.setdefault(node, {})[label] = present
         if not present:
+            self._rekeyed.add(node)
             self.write_set.remove_node_label(node, label)
             self.counters.labels_removed += had
             return
@@ -468,6 +528,7 @@ class Overlay:
         self._label_names = _with_names(self._label_names, (label,))
         if not had:
             self.counters.labels_added += 1
+            self._add_to_tables(node)
             self._enter(self._root.schema.by_label.get(label, ()), node)
 
     def delete_relationship(self, relationship: int) -> None:
@@ -496,6 +557,7 @@ class Overlay:
 
     def _note_deleted(self, entities: _EntityOverlay, owner: int) -> None:
         self._changed = True
+        self._rekeyed.add(owner)
         entities.deleted.add(owner)
         entities.values[owner] = {}
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import filterfalse
+from itertools import chain, filterfalse
 from operator import is_not
 from typing import Any, NamedTuple
 
@@ -26,6 +26,7 @@ from msgspec import Struct
 
 from rayft.graph.errors import CypherArgumentError, GraphError, LimitError, SchemaError
 from rayft.graph.limits import (
+    LIST_LENGTH_MAX,
     NAME_BYTES_MAX,
     OPERATION_ROWS_MAX,
     VALUE_BYTES_MAX,
@@ -33,6 +34,7 @@ from rayft.graph.limits import (
 )
 from rayft.graph.storage.base.distinct import distinct, without
 from rayft.graph.storage.base.keys import NESTED_REMEDY, is_nested, property_value, utf8_bytes
+from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.nested_values import is_path
 from rayft.graph.storage.base.property_types import MAP
 from rayft.graph.storage.entity_changes import (
@@ -86,6 +88,7 @@ __all__ = [
     "Step",
     "WriteSet",
     "checked_values",
+    "ids_in",
     "names_in",
 ]
 
@@ -226,6 +229,22 @@ Operation = (
 Step = Operation | EntityChange
 SCHEMA_OPERATIONS = (CreateIndex, DropIndex, CreateConstraint, DropConstraint)
 _SCHEMA_TYPES = frozenset(SCHEMA_OPERATIONS)
+_NODE_CHANGES = (
+    SetNodeProperty,
+    AddLabel,
+    RemoveLabel,
+    DeleteNodes,
+    NodeValue,
+    LabelAdded,
+    LabelRemoved,
+    NodeDeleted,
+)
+_RELATIONSHIP_CHANGES = (
+    SetRelationshipProperty,
+    DeleteRelationships,
+    RelationshipValue,
+    RelationshipDeleted,
+)
 
 
 class Footprint(NamedTuple):
@@ -373,7 +392,9 @@ class WriteSet:
         """Set an entity's properties; None removes one. ``values`` come from ``checked_values``."""
         change = NodeValue if of_node else RelationshipValue
         for key, value in values.items():
-            self._add(change(id, key, value))
+            self.steps.append(change(id, key, value))
+        if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
+            raise _too_many_steps()
 
     def add_node_label(self, id: int, label: str) -> None:
         _check_name(label)
@@ -498,32 +519,35 @@ class WriteSet:
         self.merged = [step for step in self.steps if isinstance(step, creations)]
 
     def footprint(self) -> Footprint:
-        nodes: list[IntArray] = []
-        attached: list[IntArray] = []
-        deleted: list[IntArray] = []
-        new_nodes: list[IntArray] = []
-        relationships: list[IntArray] = []
-        new_relationships: list[IntArray] = []
-        for op in self.operations:
-            if isinstance(op, CreateNodes):
-                new_nodes.append(op.ids)
-            elif isinstance(op, CreateRelationships):
-                new_relationships.append(op.ids)
-                attached += (op.sources, op.targets)
-            elif isinstance(op, SetNodeProperty):
-                nodes += () if op.blind else (op.ids,)
-            elif isinstance(op, (AddLabel, RemoveLabel)):
-                nodes.append(op.ids)
-            elif isinstance(op, DeleteNodes):
-                deleted.append(op.ids)
-            elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
-                relationships.append(op.ids)
+        steps = self.steps
+        new_nodes = ids_in(steps, (CreateNodes, NewNode))
+        links = CreateRelationships, NewRelationship
+        ends = [ids_in(steps, links, "source"), ids_in(steps, links, "target")]
+        seeing = [step for step in steps if type(step) is not SetNodeProperty or not step.blind]
         return Footprint(
-            _difference(nodes + deleted, new_nodes),
-            _difference(relationships, new_relationships),
-            _difference(attached, new_nodes),
-            _difference(deleted, new_nodes),
+            _difference(ids_in(seeing, _NODE_CHANGES), new_nodes),
+            _difference(ids_in(steps, _RELATIONSHIP_CHANGES), ids_in(steps, links)),
+            _difference(np.concatenate(ends), new_nodes),
+            _difference(ids_in(steps, (DeleteNodes, NodeDeleted)), new_nodes),
         )
+
+
+def ids_in(steps: Sequence[Step], kinds: tuple[type, ...], name: str = "id") -> IntArray:
+    """Collect each ``id``, ``source`` or ``target`` in the steps of some kinds.
+
+    Those of columnar steps come first. The result may be a step's own array.
+    """
+    arrays: list[IntArray] = []
+    singles: list[int] = []
+    for step in steps:
+        if (kind := type(step)) in ENTITY_CHANGES:
+            if kind in kinds:
+                singles.append(getattr(step, name))
+        elif issubclass(kind, kinds):
+            arrays.append(getattr(step, f"{name}s"))
+    if singles:
+        arrays.append(np.array(singles, np.int64))
+    return np.concatenate(arrays) if len(arrays) > 1 else arrays[0] if arrays else _NO_IDS
 
 
 def names_in(steps: list[Step]) -> tuple[list[str], list[str], list[str]]:
@@ -562,11 +586,9 @@ def _too_many_steps() -> LimitError:
     )
 
 
-def _difference(touched: list[IntArray], created: list[IntArray]) -> IntArray:
-    if not touched:
-        return _NO_IDS
-    ids = distinct(np.concatenate(touched))
-    return without(ids, np.concatenate(created)) if created else ids
+def _difference(touched: IntArray, created: IntArray) -> IntArray:
+    ids = distinct(touched)
+    return without(ids, created) if len(ids) and len(created) else ids
 
 
 def _as_operations(steps: list[Step]) -> list[Operation]:
@@ -673,10 +695,22 @@ def _checked(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str
 
 def _kept(values: list[Any], nested: bool) -> list[Any]:
     """Convert values to the stored form. A list or map that rows share is converted once."""
-    if not nested and list not in set(map(type, values)):
+    classes = set(map(type, values))
+    if not nested and list not in classes:
         return list(map(property_value, values))
+    if classes <= {list, type(None)} and _are_short_text_lists([*filter(None, values)]):
+        return values
     known = {key: property_value(v, nested) for key, v in {id(v): v for v in values}.items()}
     return [known[id(value)] for value in values]
+
+
+def _are_short_text_lists(lists: list[list[Any]]) -> bool:
+    """Whether lists hold only ASCII strings, and are within the limits even taken together."""
+    if sum(map(len, lists)) > min(SLICE_KEYS, LIST_LENGTH_MAX):
+        return False
+    texts = [*chain.from_iterable(lists)]
+    are_ascii = set(map(type, texts)) <= {str} and all(map(str.isascii, texts))
+    return are_ascii and sum(map(len, texts)) <= VALUE_BYTES_MAX
 
 
 def _check_name(name: str) -> None:

@@ -25,7 +25,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from itertools import pairwise
+from itertools import accumulate, pairwise
 from typing import Any
 
 import numpy as np
@@ -34,6 +34,7 @@ from zlib_ng.zlib_ng import crc32
 
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
+from rayft.graph.storage.base.distinct import is_ascending
 from rayft.graph.storage.base.value_codec import (
     read_float_lists,
     read_value,
@@ -340,10 +341,10 @@ def _write_properties(
 def _write_ids(out: bytearray, ids: IntArray) -> None:
     count = len(ids)
     first = ids.item(0)
-    if count == 1 or (ids.item(-1) - first == count - 1 and bool((ids[1:] - ids[:-1] == 1).all())):
+    if count == 1 or (ids.item(-1) - first == count - 1 and is_ascending(ids)):
         out += _IDS_RANGE.pack(_RANGE, count, first)
         return
-    narrow = int(ids.min()) >= 0 and int(ids.max()) < 2**32
+    narrow = not np.count_nonzero(ids >> 32)
     out += _IDS_ARRAY.pack(_NARROW if narrow else _WIDE, count)
     out += ids.astype("<u4" if narrow else "<i8").tobytes()
 
@@ -424,12 +425,12 @@ def _write_integers(out: bytearray, data: npt.NDArray[Any]) -> None:
     out += data.astype(_INT_DTYPES[width], copy=False).tobytes()
 
 
-def _write_strings(out: bytearray, texts: list[str | None]) -> None:
-    nulls = None in texts
+def _write_strings(out: bytearray, texts: list[Any]) -> None:
+    nulls = not all(texts) and None in texts
     out += _VECTOR.pack(Kind.STRING, _HAS_NULLS if nulls else 0)
     if nulls:
         out += np.packbits([text is None for text in texts]).tobytes()
-    data, lengths = _joined_utf8([text or "" for text in texts])
+    data, lengths = _joined_utf8([text or "" for text in texts] if nulls else texts)
     out += struct.pack(f"<{len(lengths)}I", *lengths)
     out += data
 
@@ -747,7 +748,7 @@ class ByteReader:
         return FloatLists(floats.reshape(-1, width), present)
 
     def _strings(self, rows: int, nulls: BoolArray | None) -> Vector:
-        bounds = [0, *np.cumsum(self.array("<u4", rows), dtype=np.int64).tolist()]
+        bounds = [0, *accumulate(self.array("<u4", rows).tolist())]
         blob = self.raw(bounds[-1])
         spans = pairwise(bounds)
         texts: list[str | None]

@@ -347,7 +347,11 @@ def has_references(values: Sequence[Any], check: Callable[[], None] | None = Non
         if not types.isdisjoint((NodeRef, PathRef, RelationshipRef)):
             return True
         if not types.isdisjoint(_CONTAINERS):
-            new = {id(v): v for v in piece if type(v) in _CONTAINERS and id(v) not in seen}
+            if not types.issubset(_CONTAINERS):
+                piece = [value for value in piece if type(value) in _CONTAINERS]
+            new = dict(zip(map(id, piece), piece, strict=True))
+            for known in seen.intersection(new):
+                del new[known]
             seen.update(new)
             parts = [v.values() if type(v) is dict else v for v in new.values()]
             pending.append(chain.from_iterable(parts))

@@ -30,6 +30,7 @@ from rayft.graph.cypher.expressions.expressions import (
     compile_expression,
     is_element_id,
 )
+from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.expressions.lambdas import quantify
 from rayft.graph.cypher.expressions.membership import MemberSet, is_member
 from rayft.graph.cypher.expressions.regex import matches_regex
@@ -203,6 +204,12 @@ def _labelled(
     subject = (
         row[expression.subject.name] if isinstance(expression.subject, syntax.Variable) else None
     )
+    is_link = subject is not None and subject.kind is Kind.RELATIONSHIP and not subject.nullable
+    if subject is not None and is_link and isinstance(term, syntax.DynamicLabels):
+        names = g.call(given_names, evaluate_boxed(g, term.names, row))
+        own = f"graph.relationship_entry({subject.code})[:1]"
+        test = f"{names} in ((), {own})" if term.every else f"{own}[0] in {names}"
+        return Value(g.assign(test), Kind.BOOL, nullable=False)
     if subject is None or not _only_names(term):
         return _vectorized(g, expression, row)
     if subject.kind is Kind.RELATIONSHIP:

@@ -83,6 +83,8 @@ class Generator(SourceCode):
         self.may_wait = self.has_operators = False  # see ``Program``
         # Whether the current rows are buffered until all writes of the enclosing subquery are done.
         self.results_wait = False
+        # Whether the function runs for many rows on one overlay (``pieces.py``).
+        self.is_piece = False
         self._steps = self.initial(str(FIRST_STEPS))
 
     def rows(self, plan: Plan, enclosing: Enclosing) -> AbstractContextManager[Row]:

@@ -90,7 +90,8 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
             context.deleted_relationships = DeletedRelationships(writer.root)
         deleted = [step.id for step in changes.steps if type(step) is RelationshipDeleted]
         context.deleted_relationships.add({id: overlay.relationship_entry(id) for id in deleted})
-    writer.apply(in_columns(writer.root, changes, writer.is_restricted), counters)
+    step = in_columns(writer.root, changes, writer.is_restricted, overlay.has_new_names)
+    writer.apply(step, counters)
     return pick(rows, np.array(origins, dtype=np.int64), chunk_of(program.added, values).columns)
 
 
@@ -112,6 +113,7 @@ def _generate(write: RowByRow, kinds: dict[str, Kind]) -> _PieceProgram:
     if has_state(plan):
         raise NotGeneratedError("the plan keeps state between rows")
     g = new_generator(plan, write.procedures, write.functions)
+    g.is_piece = True
     origins, values, number = g.assign("[]"), g.assign("[]"), g.local()
     given = {name: Value(g.local(), kind) for name, kind in kinds.items()}
     targets = tuple_of([number, *(value.code for value in given.values())])

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.expressions import condition, evaluate, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FallbackError
+from rayft.graph.cypher.codegen.scans import scan_by_value
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.rows import unwound
 from rayft.graph.cypher.syntax import Expression, FunctionCall
@@ -24,8 +25,12 @@ def _argument(g: Generator, plan: p.Argument, enclosing: Enclosing) -> Iterator[
     yield enclosing.argument
 
 
+def _filter(g: Generator, plan: p.Filter, enclosing: Enclosing) -> AbstractContextManager[Row]:
+    return scan_by_value(g, plan, enclosing) or _tested(g, plan, enclosing)
+
+
 @contextmanager
-def _filter(g: Generator, plan: p.Filter, enclosing: Enclosing) -> Iterator[Row]:
+def _tested(g: Generator, plan: p.Filter, enclosing: Enclosing) -> Iterator[Row]:
     with g.rows(plan.input, enclosing) as row, g.where(condition(g, plan.predicate, row)):
         yield row
 

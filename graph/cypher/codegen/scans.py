@@ -3,23 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import replace
+from functools import partial
+from itertools import chain
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.codegen.expressions import evaluate_boxed
+from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.properties import below_run
+from rayft.graph.cypher.codegen.expressions import condition, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.rows import stored_count
 from rayft.graph.cypher.operators.scans import denoted_id
+from rayft.graph.cypher.plan.walk import is_recheck
+from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
+from rayft.graph.cypher.syntax import Binary, Expression, Property, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.semantics import as_list
 from rayft.graph.values.vector import Kind
 
-__all__ = ["PRODUCERS"]
+__all__ = ["PRODUCERS", "scan_by_value"]
 
+# The extra cost, in steps, of each scanned node in an overlay with many changes.
+_OVERLAY_SCAN_STEPS = 7
 # The cost of an index lookup, in steps (loop iterations of generated code).
 _SEEK_STEPS = 3
 
@@ -44,7 +55,60 @@ def _node_scan(
     with g.rows(plan.input, enclosing) as row:
         ids = f"graph.each_node({label})"
         with _each(g, plan, row, ids, enclosing, sized=False) as found:
+            if g.is_piece:
+                g.charge(_OVERLAY_SCAN_STEPS)
             yield found
+
+
+def scan_by_value(
+    g: Generator, plan: p.Filter | p.HashJoin, enclosing: Enclosing
+) -> AbstractContextManager[Row] | None:
+    """In a piece, generate a scan with equalities on properties as a lookup in a hash table.
+
+    Each row would otherwise scan the nodes again. Returns None for any other plan.
+    """
+    if not g.is_piece:
+        return None
+    scan, filters = below_run(plan, p.Filter)
+    if isinstance(plan, p.HashJoin):
+        scan, above = below_run(plan.right, p.Filter, p.Prune)
+        filters = [step for step in above if isinstance(step, p.Filter)]
+    if not isinstance(scan, (p.AllNodesScan, p.NodeLabelScan)):
+        return None
+    source, tests = scan.input, [step.predicate for step in filters if not is_recheck(step)]
+    if isinstance(plan, p.HashJoin):
+        if not isinstance(source, p.Argument):
+            return None
+        source = plan.input
+        tests = [*map(partial(Binary, "="), plan.right_keys, plan.left_keys), *tests]
+    if is_random(tuple(tests)):
+        return None
+    equal: dict[str, Expression] = {}
+    for side, value in chain(*map(equal_sides, tests)):
+        match side:
+            case Property(Variable(scan.variable), key):
+                if scan.variable not in free_variables(value):
+                    equal[key] = value
+    return _by_value(g, replace(scan, input=source), equal, tests, enclosing) if equal else None
+
+
+@contextmanager
+def _by_value(
+    g: Generator,
+    scan: p.AllNodesScan | p.NodeLabelScan,
+    equal: dict[str, Expression],
+    tests: list[Expression],
+    enclosing: Enclosing,
+) -> Iterator[Row]:
+    names = f"{g.constant(getattr(scan, 'label', None))}, {g.constant(tuple(equal))}"
+    with g.rows(scan.input, enclosing) as row, ExitStack() as blocks:
+        values = tuple_of([evaluate_boxed(g, value, row) for value in equal.values()])
+        ids = f"graph.nodes_with({names}, {values}, run.take_time)"
+        found = blocks.enter_context(_each(g, scan, row, ids, enclosing, sized=True))
+        g.charge(_OVERLAY_SCAN_STEPS)
+        for test in tests:
+            blocks.enter_context(g.where(condition(g, test, found)))
+        yield found
 
 
 @contextmanager

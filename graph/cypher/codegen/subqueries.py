@@ -14,6 +14,7 @@ from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.codegen.embedded import embedded
 from rayft.graph.cypher.codegen.expressions import evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Buffer, Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.scans import scan_by_value
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.expressions import is_element_id
 from rayft.graph.cypher.syntax import Expression
@@ -169,7 +170,9 @@ def _cartesian(g: Generator, plan: p.Cartesian, enclosing: Enclosing) -> Iterato
 
 def _hash_join(g: Generator, plan: p.HashJoin, enclosing: Enclosing) -> AbstractContextManager[Row]:
     by_element_id = any(map(is_element_id, (*plan.left_keys, *plan.right_keys)))
-    return (embedded if by_element_id else _join_by_values)(g, plan, enclosing)
+    if by_element_id:
+        return embedded(g, plan, enclosing)
+    return scan_by_value(g, plan, enclosing) or _join_by_values(g, plan, enclosing)
 
 
 @contextmanager

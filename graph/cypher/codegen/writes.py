@@ -108,8 +108,10 @@ def _names(g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], ro
 @contextmanager
 def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
-    if plan.named or any(new.properties and is_volatile(new.properties) for new in entities):
-        raise NotGeneratedError("MERGE has dynamic names or non-deterministic properties")
+    types = [new.name for new in plan.relationships if new.name is not None]
+    values = [*types, *(new.properties for new in entities if new.properties is not None)]
+    if any(node.names for node in plan.nodes) or any(map(is_volatile, values)):
+        raise NotGeneratedError("MERGE has dynamic labels or non-deterministic values")
     names = [new.variable for new in entities] + ([plan.path[0]] if plan.path else [])
     before = g.collected(plan.input, enclosing)
     after = Buffer(g, enclosing)
@@ -118,6 +120,8 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
         maps = _new_properties(g, plan, row)
         for properties in maps.values():
             g.line(g.call(_refuse_unequal, properties))
+        for given in types:
+            g.line(g.call(one_type, _names(g, (), (given,), row)))
         found = g.assign("[]")
         with g.rows(plan.match, Enclosing(row)) as match:
             g.line(f"{found}.append({tuple_of(match[name].code for name in names)})")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import reach_of, read_by, sees_own_writes
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
@@ -11,8 +13,8 @@ from rayft.graph.cypher.operators.writes.delete import DeleteOperator
 from rayft.graph.cypher.operators.writes.merge_named import MergeNamedOperator
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import PropertySource
-from rayft.graph.cypher.syntax import Expression, MapLiteral, Parameter, Variable
-from rayft.graph.cypher.syntax.variables import descendants, free_variables
+from rayft.graph.cypher.syntax import Expression, Literal, MapLiteral, Parameter, Property, Variable
+from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
@@ -82,13 +84,35 @@ def _update_items(
         )
         for number, item in enumerate(items)
     )
+    plan = p.Update(p.Argument(), items)
+    values = tuple((item.value, item.names) for item in items)
+    compiled = update.UpdateItems(
+        steps,
+        each_row=each_row,
+        each=RowByRow(plan, compiler.procedures, compiler.functions),
+        variables=free_variables(items) & set(columns),
+        fields=_fields_read(values),
+    )
     copies = any(item.action in ("merge", "replace") for item in items)
-    if not copies and not read_by(p.Update(p.Argument(), items), frozenset()):
-        return update.UpdateItems(steps, each_row=each_row)
-    parts = descendants(tuple((item.value, item.names) for item in items))
-    parameters = frozenset(x.name for x in parts if isinstance(x, Parameter))
+    if not copies and not read_by(plan, frozenset()):
+        return compiled
+    parameters = frozenset(x.name for x in descendants(values) if isinstance(x, Parameter))
     reads_ends = "ends" in reach_of(items, compiler.functions)
-    return update.UpdateItems(steps, parameters, each_row, reads_ends)
+    return replace(compiled, parameters=parameters, reads_ends=reads_ends)
+
+
+def _fields_read(values: object) -> dict[str, frozenset[str]]:
+    """Return the variables that expressions read only as in ``row.key``, with those keys."""
+    keys: dict[str, set[str]] = {}
+
+    def without_lookup(part: object) -> Literal | None:
+        if isinstance(part, Property) and isinstance(part.subject, Variable):
+            keys.setdefault(part.subject.name, set()).add(part.key)
+            return Literal(None)
+        return None
+
+    whole = free_variables(rewrite(values, without_lookup))
+    return {name: frozenset(some) for name, some in keys.items() if name not in whole}
 
 
 def _sees_own_writes(compiler: Compiler, plan: p.Plan, columns: Columns) -> bool:

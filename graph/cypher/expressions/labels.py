@@ -43,6 +43,8 @@ def given_names(value: Any) -> tuple[str, ...]:
     Raises:
         CypherTypeError: it is neither a string nor a list of strings, or a name is empty.
     """
+    if type(value) is str and value:
+        return (value,)
     names = value if isinstance(value, (list, tuple)) else (value,)
     for name in names:
         if type(name) is not str:

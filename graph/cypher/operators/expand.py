@@ -53,6 +53,8 @@ _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 # If the sources have at most this many relationships in total, they are expanded at once.
 # Reading the targets' degrees to choose the cheaper end would take longer.
 _FEW_ROWS = 1 << 10  # drawn: 0..16
+# The same holds up to this average number of relationships for each source.
+_LOW_DEGREE = 8  # drawn: 0..2
 # The cost of sorting one relationship, relative to comparing its end node.
 _SORTED = 4  # drawn: 0..16
 # Up to this many node pairs, looking up each pair separately is faster.
@@ -326,7 +328,7 @@ def relationships_between(
         return
     opposite = _OPPOSITE[direction]
     degrees = root.degree_bounds(sources, direction, types)
-    if int(degrees.sum()) <= _FEW_ROWS:
+    if int(degrees.sum()) <= max(_FEW_ROWS, min(_LOW_DEGREE * len(sources), PIECE_ENTRIES_MAX)):
         rows, relationships, neighbours = root.expand(sources, direction, types)
         hits = np.flatnonzero(neighbours == targets[rows])
         yield rows[hits], relationships[hits]

@@ -18,7 +18,8 @@ together if
 An entity that a row has just created is private to it until another row finds it. So setting its
 properties counts as part of its creation, and a MERGE of a relationship to it reads nothing from
 other rows. Two MERGEs of a node by the same labels and keys commute if equal values are also
-identical: a guard ensures that 1.0 does not occur beside 1.
+identical: a guard ensures that 1.0 does not occur beside 1. Writes to merged relationships of
+different types do not overwrite each other.
 
 A uniqueness constraint checks the values of all rows together, even temporary values. So these
 exceptions do not apply if a row may overwrite a value that it has written.
@@ -53,7 +54,7 @@ from rayft.graph.cypher.algebra.effects import (
     sees_own_writes,
     steps,
 )
-from rayft.graph.cypher.algebra.properties import keeps_order
+from rayft.graph.cypher.algebra.properties import below_run, keeps_order
 from rayft.graph.cypher.plan.walk import stacked, with_children
 from rayft.graph.cypher.planner.access_paths.conditions import Conditions, ensured_by
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -138,6 +139,24 @@ def _without_own_search(node: p.Plan) -> p.Plan:
     if isinstance(node, p.Merge) and node.fast == "relationship" and _created(node) & {*node.bound}:
         return replace(node, match=p.Argument())
     return node
+
+
+def _have_other_types(write: p.Plan, other: p.Plan) -> bool:
+    """Whether two writes change nothing but properties of relationships of different types."""
+    types = {_changed_type(write), _changed_type(other)}
+    return len(types) == 2 and "" not in types
+
+
+def _changed_type(write: p.Plan) -> str:
+    """If a write only changes the relationship that was just merged, return its type; else ""."""
+    if not isinstance(write, (p.Update, p.Merge)):
+        return ""
+    items = write.items if isinstance(write, p.Update) else write.on_create + write.on_match
+    maker, _ = below_run(write, p.Update, p.Prune, p.RowOrder)
+    for new in maker.relationships if isinstance(maker, p.Merge) else ():
+        if all(item.subject == s.Variable(new.variable) for item in items):
+            return new.type
+    return ""
 
 
 def _exact_values(values: dict[str, s.Expression]) -> p.Guard:
@@ -288,7 +307,7 @@ class _Judge:
         for other in self.nodes:
             if id(other) not in own:
                 marks |= read_by(other if self._strict else _without_own_search(other), self.plain)
-                if is_write(other):
+                if is_write(other) and not _have_other_types(writes[0], other):
                     marks |= changed_by(other if self._strict else _without_own_items(other))
         return marks
 

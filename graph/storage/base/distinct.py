@@ -16,16 +16,31 @@ import numpy.typing as npt
 from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["among", "common", "disjoint", "distinct", "last_places", "numbered", "spans", "without"]
+__all__ = [
+    "among",
+    "common",
+    "disjoint",
+    "distinct",
+    "is_ascending",
+    "last_places",
+    "numbered",
+    "spans",
+    "without",
+]
 
 Integers = TypeVar("Integers", bound=np.signedinteger[Any])
 # The number of lookup table cells that can be filled and scanned in the time of sorting one id.
 _CELLS_PER_ID = 16  # drawn: 0..4
 
 
+def is_ascending(ids: npt.NDArray[Any]) -> bool:
+    """Whether each id is greater than the one before it."""
+    return not np.count_nonzero(ids[1:] <= ids[:-1])
+
+
 def distinct(ids: npt.NDArray[Integers]) -> npt.NDArray[Integers]:
     """Return the ids sorted and without repeats; ``ids`` itself if it is so already."""
-    if len(ids) < 2 or bool((ids[1:] > ids[:-1]).all()):
+    if len(ids) < 2 or is_ascending(ids):
         return ids
     ordered = np.sort(ids)
     first = np.empty(len(ordered), dtype=np.bool_)
@@ -36,7 +51,7 @@ def distinct(ids: npt.NDArray[Integers]) -> npt.NDArray[Integers]:
 
 def numbered(ids: IntArray) -> tuple[IntArray, IntArray]:
     """Return the sorted distinct ids, and a new array with each id's index among them."""
-    if len(ids) < 2 or bool((ids[1:] > ids[:-1]).all()):
+    if len(ids) < 2 or is_ascending(ids):
         return ids, np.arange(len(ids))
     low = int(ids.min())
     span = int(ids.max()) - low + 1
@@ -58,8 +73,7 @@ def among(ids: IntArray, others: IntArray) -> BoolArray:
     """Whether each of ``ids`` is in ``others``, which must be ascending and distinct."""
     if not len(others):
         return np.zeros(len(ids), dtype=np.bool_)
-    places = np.minimum(np.searchsorted(others, ids), len(others) - 1)
-    found: BoolArray = others[places] == ids
+    found: BoolArray = others.take(others.searchsorted(ids), mode="clip") == ids
     return found
 
 

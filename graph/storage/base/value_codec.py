@@ -160,7 +160,7 @@ def write_value(out: bytearray, value: Any) -> None:
 
 
 def _write_list(out: bytearray, values: list[Any] | tuple[Any, ...]) -> None:
-    kinds = set(map(type, values))
+    kinds = set(map(type, values)) if values and type(values[0]) is not str else None
     if kinds == {int}:
         out += struct.pack(f"<BI{len(values)}q", _INTS, len(values), *values)
     elif kinds == {float}:

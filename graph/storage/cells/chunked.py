@@ -92,6 +92,8 @@ _EDITS_MAX = 48  # drawn: 3..8
 PATCH_CELLS_MAX = 32  # drawn: 1..2
 # The maximum number of ids to handle one by one. No deadline is checked during that loop.
 _SCATTERED_MAX = 2_048  # drawn: 0..16
+# Fewer ids are sorted by comparison, which has a lower fixed cost.
+_RADIX_ROWS_MIN = 256  # drawn: 1..16
 # The number of single reads that take as long as one gather from a chunk.
 _READS_PER_PIECE = 8  # drawn: 1..4
 # Building a page table copies each chunk that is in memory rather than in a block. Copying one
@@ -160,18 +162,20 @@ def sorted_by_chunk(ids: IntArray) -> tuple[IntArray | None, list[int], list[int
     """
     numbers = ids >> CHUNK_BITS
     changes = numbers[1:] != numbers[:-1]
-    if not changes.any():
+    if not np.count_nonzero(changes):
         return None, [numbers.item(0)], [0, len(ids)]
     order: IntArray | None = None
-    if bool((numbers[1:] < numbers[:-1]).any()):
-        low = int(numbers.min())
-        narrow: npt.NDArray[Any] = numbers - low
-        if int(numbers.max()) - low < 65_536:
-            narrow = narrow.astype(np.uint16)  # NumPy sorts 16-bit keys by radix
-        order = np.argsort(narrow, kind="stable")
+    if np.count_nonzero(numbers[1:] < numbers[:-1]):
+        narrow: npt.NDArray[Any] = numbers
+        if (
+            len(ids) >= _RADIX_ROWS_MIN
+            and int(numbers.max()) - (low := int(numbers.min())) < 65_536
+        ):
+            narrow = (numbers - low).astype(np.uint16)  # NumPy sorts 16-bit keys by radix
+        order = narrow.argsort(kind="stable")
         numbers = numbers[order]
         changes = numbers[1:] != numbers[:-1]
-    starts = np.flatnonzero(changes) + 1
+    starts = changes.nonzero()[0] + 1
     return order, [numbers.item(0), *numbers[starts].tolist()], [0, *starts.tolist(), len(ids)]
 
 
@@ -181,7 +185,14 @@ def is_scattered(ids: IntArray, rows_max: int) -> bool:
     Such ids are faster to handle one by one than chunk by chunk.
     """
     count = len(ids)
-    return count <= _SCATTERED_MAX and count <= rows_max * len(set((ids >> CHUNK_BITS).tolist()))
+    if count > _SCATTERED_MAX:
+        return False
+    if count <= rows_max:
+        return True
+    numbers = ids >> CHUNK_BITS
+    if count >= _RADIX_ROWS_MIN and count > rows_max * (int(numbers.max() - numbers.min()) + 1):
+        return False
+    return count <= rows_max * len(set(numbers.tolist()))
 
 
 def _is_range(ids: IntArray) -> bool:
@@ -632,26 +643,41 @@ class Chunked:
         """
         ids = self.packing.slots(ids)
         flat = self._flat
+        if len(ids) and (flat is None or flat.dirty_any or flat.pages is not None):
+            alone = self._gather_in_one_chunk(ids, fields)
+            if alone is not None:
+                return alone
         if self.is_stored and len(ids) >= _NEAR_MIN:
             near = self._gather_near(ids, fields)
             if near is not None:
                 return near
         if flat is None:
             return self._gather_pieces(ids)[fields]
+        rows: Any = ()  # those whose chunks were written after the flat form was made
+        if flat.dirty_any:
+            numbers = ids.astype(np.int64, copy=False) >> CHUNK_BITS
+            rows = flat.dirty.take(flat.index.rows(numbers), mode="clip").nonzero()[0]
+            if len(rows) == len(ids):
+                return self._gather_pieces(ids)[fields]
         if flat.pages is None:
             index = flat.index.positions(ids)
             out = tuple([array.take(index, mode="clip") for array in flat.arrays[fields]])
         else:
             out = flat.pages.gather(ids, fields)
-        if flat.dirty_any:
-            numbers = ids.astype(np.int64, copy=False) >> CHUNK_BITS
-            dirty = flat.dirty.take(flat.index.rows(numbers), mode="clip")
-            rows = np.flatnonzero(dirty)
-            if rows.size:
-                fresh = self._gather_pieces(ids[rows])[fields]
-                for target, source in zip(out, fresh, strict=True):
-                    target[rows] = source
+        if len(rows):
+            for target, source in zip(out, self._gather_pieces(ids[rows])[fields], strict=True):
+                target[rows] = source
         return out
+
+    def _gather_in_one_chunk(self, ids: IntArray, fields: slice) -> Arrays | None:
+        """Gather ids of one chunk without edits, as those of a batch often are; else None."""
+        number = ids.item(0) >> CHUNK_BITS
+        if ids.item(-1) >> CHUNK_BITS != number or (chunk := self.chunks.get(number)) is None:
+            return None
+        edits, arrays = chunk.layers()
+        if edits or np.count_nonzero((offsets := ids - (number << CHUNK_BITS)) >> CHUNK_BITS):
+            return None
+        return tuple([array.take(offsets) for array in arrays[fields]])
 
     def span(self, ids: IntArray, fields: slice = _ALL_FIELDS) -> Arrays | None:
         """Return the cells at ``ids`` as views of the flat form, without copying them.

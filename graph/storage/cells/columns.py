@@ -232,17 +232,15 @@ class Column(Chunked, TaggedCells):
         counts = np.bincount(tags, minlength=TAGS) if isinstance(tags, np.ndarray) else None
         if counts is not None and fresh and counts.item(NULL) == len(vector):
             return 0
-        before = 0
-        for number, rows, offsets, count in parts:
+        before, replaced = 0, []
+        for number, rows, offsets, _ in parts:
             own_tags, own_cells = self.own(number)
             if not fresh:
-                old = np.bincount(own_tags[offsets], minlength=TAGS).tolist()
-                before += count - old[NULL]
-                self._lost += old[STRING] + old[OBJECT]
-                for tag in range(1, TAGS):
-                    self.counts[tag] -= old[tag]
+                replaced.append(own_tags[offsets].tobytes())
             own_tags[offsets] = tags if counts is None else tags[rows]  # type: ignore[index]
             own_cells[offsets] = cells[rows]
+        if not fresh:
+            before = self._count_removed(b"".join(replaced))
         if counts is None:
             self.counts[tags] += len(vector)
         else:
@@ -253,25 +251,28 @@ class Column(Chunked, TaggedCells):
 
     def clear(self, parts: list[Piece]) -> int:
         """Remove the values of distinct ids, and return how many there were."""
-        removed = 0
+        removed = []
         for number, _, offsets, _ in parts:
             chunk = self.chunks.get(number)
-            if chunk is None:
+            if chunk is None or not np.count_nonzero(old := chunk.first_array[offsets]):
                 continue
-            old = np.bincount(chunk.arrays[0][offsets], minlength=TAGS).tolist()
-            hits = sum(old[1:])
-            if not hits:
-                continue
-            removed += hits
-            self._lost += old[STRING] + old[OBJECT]
-            for tag in range(1, TAGS):
-                self.counts[tag] -= old[tag]
+            removed.append(old.tobytes())
             tags, cells = self.own(number)
             tags[offsets] = NULL
             cells[offsets] = 0
-            if not tags.any():
+            if not np.count_nonzero(tags):
                 self.drop(number)
-        return removed
+        return self._count_removed(b"".join(removed))
+
+    def _count_removed(self, tags: bytes) -> int:
+        """Subtract cells with these tags from the counters, and return how many were not null."""
+        total = 0
+        for tag in range(1, TAGS):
+            if self.counts[tag] and (count := tags.count(tag)):
+                self.counts[tag] -= count
+                self._lost += count if tag >= STRING else 0
+                total += count
+        return total
 
     def _all_cells(self) -> Iterator[tuple[TagArray, IntArray]]:
         for chunk in list(self.chunks.values()):

@@ -20,7 +20,7 @@ from __future__ import annotations
 import sys
 import threading
 from array import array
-from itertools import compress, repeat
+from itertools import chain, compress, repeat
 from operator import is_
 from typing import Any, NamedTuple
 
@@ -216,6 +216,18 @@ class Heap:
         with self._lock:
             return self._append(value)
 
+    def add_many(self, values: list[Any]) -> IntArray:
+        """Append objects that are not strings, and return their heap numbers."""
+        numbers = np.empty(len(values), np.int64)
+        for start in range(0, len(values), SLICE_KEYS):
+            some = values[start : start + SLICE_KEYS]
+            numbers[start : start + SLICE_KEYS] = (
+                [*map(self.add, some)]
+                if (size := _plain_bytes(some)) is None
+                else self._append_many(np.fromiter(some, object, len(some)), size)
+            )
+        return numbers
+
     def add_rows(self, matrix: npt.NDArray[Any]) -> IntArray:
         """Append each row of a matrix as a list of floats, and return their heap numbers."""
         numbers = np.empty(len(matrix), np.int64)
@@ -236,12 +248,15 @@ class Heap:
 
     def add_alike(self, values: ObjectArray) -> IntArray:
         """Append objects of one size that are neither strings nor lists; return their numbers."""
+        return self._append_many(values, len(values) and len(values) * value_bytes(values[0]))
+
+    def _append_many(self, values: ObjectArray, size_bytes: int) -> IntArray:
         with self._lock:
             first = self.count
             self.count += len(values)
             self._make_room()
             self._objects[first - self._first : self.count - self._first] = values
-            self.size_bytes += len(values) and len(values) * value_bytes(values[0])
+            self.size_bytes += size_bytes
         return np.arange(first, first + len(values))
 
     def _append(self, value: Any) -> int:
@@ -288,6 +303,19 @@ def value_bytes(value: Any) -> int:
     if type(value) is list and value:
         return _ENTRY_BYTES + len(value) * (8 + sys.getsizeof(value[-1]))
     return _ENTRY_BYTES + sys.getsizeof(value)
+
+
+def _plain_bytes(values: list[Any]) -> int | None:
+    """Return the sum of ``value_bytes``, or None if an object may be nested or need packing."""
+    classes, size = set(map(type, values)), sys.getsizeof
+    if classes.isdisjoint((list, dict, array)):
+        return _ENTRY_BYTES * len(values) + sum(map(size, values))
+    if classes != {list} or sum(map(len, values)) > _COPY_SLICE:
+        return None
+    if set(map(type, chain.from_iterable(values))) not in ({str}, {int}):
+        return None
+    sizes = [len(one) * (8 + size(one[-1])) if one else size(one) for one in values]
+    return _ENTRY_BYTES * len(values) + sum(sizes)
 
 
 def _packed(numbers: list[float]) -> array[float]:

@@ -300,7 +300,7 @@ def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]
     if kind is Kind.STRING:
         codes = heap.strings(vector.data.tolist())
         tags: TagArray | int = STRING
-        if not codes.all():
+        if np.count_nonzero(codes) < len(codes):
             tags = np.where(codes == 0, NULL, STRING).astype(np.uint8)
         return tags, codes
     if isinstance(vector, TemporalVector):
@@ -327,6 +327,8 @@ def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]
 
 
 def _encode_objects(values: list[Any], heap: Heap) -> tuple[TagArray, IntArray]:
+    if TAG_OF_TYPE.keys().isdisjoint(map(type, values)):
+        return np.full(len(values), OBJECT, np.uint8), heap.add_many(values)
     tags = np.array([TAG_OF_TYPE.get(type(v), OBJECT) for v in values], dtype=np.uint8)
     cells = np.zeros(len(values), dtype=np.int64)
     floats = cells.view(np.float64)

@@ -17,7 +17,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct, is_ascending
 from rayft.graph.storage.cells.chunked import Piece, pieces
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.entity_changes import (
@@ -93,12 +93,10 @@ def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> list[A
         if names_are_known(root, unjoined(steps)):
             write_set = WriteSet(steps, is_checked=True)
     write_set = with_joined_creations(write_set, root.schema)
-    if write_set.entity_changes is None:
-        write_set = with_single_changes(write_set)
     check_references(root, write_set.steps)  # on a follower, a failure means that it has diverged
     if not write_set.is_checked:
         check_outcome(root, write_set, partial)
-    return write_set.steps
+    return (with_single_changes(write_set) if write_set.entity_changes is None else write_set).steps
 
 
 def names_are_known(root: IndexReads, steps: list[Any]) -> bool:
@@ -144,13 +142,14 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
 
 
 def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters) -> None:
-    ids, vector = _distinct(op.ids, op.values)
-    counters.properties_set += _overwritten(op.values, vector)
-    ids, vector = _alive_only(ids, vector, root.nodes_alive(ids))
+    ids, vector, key_id = op.ids, op.values, root.key_names.ids[op.key]
+    if counters.nodes_deleted:
+        ids, vector = _alive_only(ids, vector, root.nodes_alive(ids))
     if not len(ids):
         return
+    ids, vector = _last_values(ids, vector, root.node_columns, key_id, counters)
     before = entries_before(root, root.schema.concerned(op.key, NODE, root.names_of, ids), ids)
-    columns, key_id = root.own_node_columns(), root.key_names.ids[op.key]
+    columns = root.own_node_columns()
     counters.properties_set += _write_column(columns, key_id, ids, vector)
     update_entries(root, before)
 
@@ -163,8 +162,7 @@ def _write_column(
     If the entities are being created, ``new`` is ``pieces(ids)``.
     """
     removed, fresh = 0, new is not None
-    if _may_have_nulls(vector):
-        null = vector.null_mask()
+    if _may_have_nulls(vector) and np.count_nonzero(null := vector.null_mask()):
         removed = 0 if fresh else columns.clear(key, ids[null])
         ids, vector, new = ids[~null], vector.take(~null), None
     columns.write(key, ids, vector, new, fresh=fresh)
@@ -177,27 +175,34 @@ def _may_have_nulls(vector: Vector) -> bool:
     return vector.valid is not None or not (vector.typed or all(vector.data.tolist()))
 
 
-def _distinct(ids: IntArray, vector: Vector) -> tuple[IntArray, Vector]:
-    """Drop all but the last row of each repeated id."""
-    if bool((ids[1:] > ids[:-1]).all()):
-        return ids, vector
-    _, first_from_behind = np.unique(ids[::-1], return_index=True)
-    if len(first_from_behind) == len(ids):
-        return ids, vector
-    rows = len(ids) - 1 - first_from_behind
-    return ids[rows], vector.take(rows)
+def _last_values(
+    ids: IntArray, vector: Vector, columns: Properties, key: int, counters: Counters
+) -> tuple[IntArray, Vector]:
+    """Drop all but the last row of each repeated id.
 
-
-def _overwritten(values: Vector, kept: Vector) -> int:
-    """Count the values that a later row overwrote, since the summary counts them, too."""
-    if len(values) == len(kept):
-        return 0
-    return int(np.count_nonzero(~values.null_mask())) - int(np.count_nonzero(~kept.null_mask()))
+    ``counters`` gets what writing all rows in turn would count beyond writing the remaining ones.
+    """
+    if is_ascending(ids) or len(distinct(ids)) == len(ids):
+        return ids, vector
+    order = ids.argsort(kind="stable")
+    ids = ids[order]
+    is_last = np.append(ids[1:] != ids[:-1], True)
+    rows = order[is_last]
+    counters.properties_set += len(ids) - len(rows)
+    if _may_have_nulls(vector) and (is_null := vector.null_mask()[order]).any():
+        # A null does not count where the property is absent already.
+        is_absent = columns[key].vector(ids[is_last]).null_mask()
+        was_null = np.roll(is_null, 1)
+        was_null[np.roll(is_last, 1)] = is_absent
+        counters.properties_set -= int(np.count_nonzero(is_null & was_null))
+        counters.properties_set += int(np.count_nonzero(is_null[is_last] & is_absent))
+    return ids[is_last], vector.take(rows)
 
 
 def _add_label(root: IndexReads, op: AddLabel, counters: Counters) -> None:
     ids = distinct(op.ids)
-    ids = ids[root.nodes_alive(ids)]
+    if counters.nodes_deleted:
+        ids = ids[root.nodes_alive(ids)]
     if not len(ids):
         return
     before = entries_before(root, root.schema.by_label.get(op.label, ()), ids)
@@ -264,15 +269,16 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
 def _set_relationship_property(
     root: IndexReads, op: SetRelationshipProperty, counters: Counters
 ) -> None:
-    ids, vector = _distinct(op.ids, op.values)
-    counters.properties_set += _overwritten(op.values, vector)
-    ids, vector = _alive_only(ids, vector, root.relationships_alive(ids))
+    ids, vector, key_id = op.ids, op.values, root.key_names.ids[op.key]
+    if counters.relationships_deleted:
+        ids, vector = _alive_only(ids, vector, root.relationships_alive(ids))
     if not len(ids):
         return
+    ids, vector = _last_values(ids, vector, root.relationship_columns, key_id, counters)
     before = entries_before(
         root, root.schema.concerned(op.key, RELATIONSHIP, root.names_of, ids), ids
     )
-    columns, key_id = root.own_relationship_columns(), root.key_names.ids[op.key]
+    columns = root.own_relationship_columns()
     counters.properties_set += _write_column(columns, key_id, ids, vector)
     update_entries(root, before)
 

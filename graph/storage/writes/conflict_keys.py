@@ -40,6 +40,7 @@ from rayft.graph.storage.write_set import (
     SetNodeProperty,
     SetRelationshipProperty,
     WriteSet,
+    ids_in,
 )
 from rayft.graph.storage.writes.constraints import claimed_keys
 from rayft.graph.values.vector import IntArray
@@ -125,7 +126,8 @@ def hashed(claims: Iterable[tuple[str, Iterable[bytes]]]) -> ConflictKeys:
     """Hash pairs of (constraint name, index keys) into conflict keys for unique values."""
     keys: set[int] = set()
     for name, claimed in claims:
-        keys.update([_UNIQUE | (hash(name) ^ hash(key)) & _ID_MASK for key in claimed])
+        salt = hash(name)
+        keys.update([_UNIQUE | (salt ^ hash(key)) & _ID_MASK for key in claimed])
     return keys if len(keys) <= SET_KEYS_MAX else np.sort(np.fromiter(keys, np.int64, len(keys)))
 
 
@@ -190,26 +192,21 @@ def _keys_of_columns(write_set: WriteSet) -> IntArray:
     return np.concatenate(parts)
 
 
-def _new_nodes(operations: Sequence[object]) -> IntArray:
-    new = [op.ids for op in operations if isinstance(op, CreateNodes)]
-    return distinct(np.concatenate(new)) if new else np.empty(0, dtype=np.int64)
-
-
 def _merged_keys(write_set: WriteSet) -> IntArray:
-    merged = WriteSet(write_set.merged).operations
-    links = [op for op in merged if isinstance(op, CreateRelationships)]
-    if not links:
-        return np.empty(0, dtype=np.int64)
-    created, merged_nodes = _new_nodes(write_set.operations), _new_nodes(merged)
-    keys: list[IntArray] = []
-    for op in links:
-        sources, targets = op.sources, op.targets
-        old_sources, old_targets = ~among(sources, created), ~among(targets, created)
-        both = old_sources & old_targets
-        low = np.minimum(sources[both], targets[both]).astype(np.uint64)
-        high = np.maximum(sources[both], targets[both]).astype(np.uint64)
-        pairs = (low * np.uint64(_MIXER) ^ high) & np.uint64(_ID_MASK)
-        keys.append(_MERGED_BETWEEN | pairs.astype(np.int64))
-        keys.append(_MERGED_AT | sources[old_sources & among(targets, merged_nodes)])
-        keys.append(_MERGED_AT | targets[old_targets & among(sources, merged_nodes)])
+    merged, links = write_set.merged, (CreateRelationships, NewRelationship)
+    sources, targets = ids_in(merged, links, "source"), ids_in(merged, links, "target")
+    if not len(sources):
+        return sources
+    created = distinct(ids_in(write_set.steps, (CreateNodes, NewNode)))
+    merged_nodes = distinct(ids_in(merged, (CreateNodes, NewNode)))
+    old_sources, old_targets = ~among(sources, created), ~among(targets, created)
+    both = old_sources & old_targets
+    low = np.minimum(sources, targets)[both].astype(np.uint64)
+    high = np.maximum(sources, targets)[both].astype(np.uint64)
+    pairs = (low * np.uint64(_MIXER) ^ high) & np.uint64(_ID_MASK)
+    keys = [
+        _MERGED_BETWEEN | pairs.astype(np.int64),
+        _MERGED_AT | sources[old_sources & among(targets, merged_nodes)],
+        _MERGED_AT | targets[old_targets & among(sources, merged_nodes)],
+    ]
     return distinct(np.concatenate(keys))

@@ -307,7 +307,7 @@ def entries_before(root: IndexReads, indexes: Iterable[Index], ids: int | IntArr
     return [
         (index, some, _held(root, index, some))
         for index in indexes
-        for some in np.split(ids, range(SLICE_KEYS, len(ids), SLICE_KEYS))
+        for some in [ids[at : at + SLICE_KEYS] for at in range(0, len(ids), SLICE_KEYS)]
     ]
 
 

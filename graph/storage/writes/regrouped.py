@@ -14,11 +14,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain
-from operator import attrgetter, itemgetter
+from itertools import chain, repeat
+from operator import attrgetter
 from typing import Any
 
 import numpy as np
+from msgspec import structs
 
 from rayft.graph.storage.entity_changes import (
     EntityChange,
@@ -58,6 +59,8 @@ CHANGES_MIN = 128  # drawn: 1..16
 _ROWS_MIN = 32  # drawn: 1..4
 # The same break-even point for unchecked changes. It is lower because they also need validation.
 _UNCHECKED_ROWS_MIN = 8  # drawn: 1..4
+# Absent keys are filled with nulls while that multiplies the cells by at most this.
+_PADDING_MAX = 4  # drawn: 1..16
 _CREATIONS_AND_VALUES = {NewNode, NewRelationship, NodeValue, RelationshipValue}
 
 _ID, _VALUE, _TYPE = map(attrgetter, ("id", "value", "type"))
@@ -81,7 +84,9 @@ def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
     ]
 
 
-def in_columns(root: IndexReads, write_set: WriteSet, is_restricted: bool) -> WriteSet:
+def in_columns(
+    root: IndexReads, write_set: WriteSet, is_restricted: bool, has_new_names: bool
+) -> WriteSet:
     """Regroup an overlay's write set into a few column operations, if that is worthwhile.
 
     The steps up to the last new name stay as they are, since their order decides the catalog's. So
@@ -89,7 +94,7 @@ def in_columns(root: IndexReads, write_set: WriteSet, is_restricted: bool) -> Wr
     """
     if is_restricted and not _CREATIONS_AND_VALUES.issuperset(map(type, write_set.steps)):
         return write_set
-    count = _steps_until_names_are_known(root, write_set.steps)
+    count = _steps_until_names_are_known(root, write_set.steps) if has_new_names else 0
     first, rest = write_set.steps[:count], write_set.steps[count:]
     merged, joined = set(map(id, write_set.merged)), WriteSet(allows_nested=write_set.allows_nested)
     joined.extend(WriteSet(first, [step for step in first if id(step) in merged]))
@@ -144,14 +149,27 @@ def _by_kind(changes: Iterable[Step]) -> dict[type, list[Any]]:
 
 
 def _node_creations(changes: list[NewNode], rows_min: int) -> Iterator[Step]:
-    shapes: dict[Any, list[NewNode]] = defaultdict(list)
+    by_labels: dict[tuple[str, ...], list[NewNode]] = defaultdict(list)
     for change in sorted(changes, key=_ID):
-        shapes[change.labels, *change.properties].append(change)
-    for (labels, *keys), some in shapes.items():
-        if len(some) < rows_min:
-            yield from some
-        else:
-            yield CreateNodes(_array(map(_ID, some)), labels, _columns(some, keys))
+        by_labels[change.labels].append(change)
+    for labels, alike in by_labels.items():
+        for keys, some in _by_keys(alike, rows_min):
+            if len(some) < rows_min:
+                yield from some
+            else:
+                yield CreateNodes(_array(map(_ID, some)), labels, _columns(some, keys))
+
+
+def _by_keys(creations: list[Any], rows_min: int) -> Iterable[tuple[tuple[str, ...], list[Any]]]:
+    """Group creations by their keys. Records that only differ in optional keys stay together."""
+    rows = [*map(_PROPERTIES, creations)]
+    keys, cells = tuple(dict.fromkeys(chain.from_iterable(rows))), sum(map(len, rows))
+    if len(keys) * max(len(rows), _PADDING_MAX * rows_min) <= _PADDING_MAX * cells:
+        return [(keys, creations)]
+    shapes: dict[tuple[str, ...], list[Any]] = defaultdict(list)
+    for change in creations:
+        shapes[tuple(change.properties)].append(change)
+    return shapes.items()
 
 
 def _relationship_creations(
@@ -161,13 +179,14 @@ def _relationship_creations(
 
     If ``schema`` is given, a step may mix relationship types. Such a step cannot be encoded.
     """
-    shapes: dict[Any, list[NewRelationship]] = defaultdict(list)
-    for change in sorted(changes, key=_ID):
-        shapes[change.type, *change.properties].append(change)
+    by_type: dict[str, list[NewRelationship]] = defaultdict(list)
+    for change in changes:
+        by_type[change.type].append(change)
     joinable: dict[Any, list[list[NewRelationship]]] = defaultdict(list)
-    for (name, *keys), some in shapes.items():
-        is_free = schema is not None and may_join(schema, name, keys)
-        joinable[None if is_free else name, *keys].append(some)
+    for type_name, alike in by_type.items():
+        for names, some in _by_keys(alike, rows_min):
+            is_free = schema is not None and may_join(schema, type_name, names)
+            joinable[None if is_free else type_name, *names].append(some)
     for (name, *keys), parts in joinable.items():
         some = sorted(chain.from_iterable(parts), key=_ID)
         if len(some) < rows_min:
@@ -180,7 +199,8 @@ def _relationship_creations(
             continue
         places = {part[0].type: place for place, part in enumerate(parts)}
         types = _array(map(places.__getitem__, map(_TYPE, some)))
-        yield JoinedRelationships(*fields, [part[0] for part in parts], types)
+        named = [structs.replace(part[0], properties=dict.fromkeys(keys)) for part in parts]
+        yield JoinedRelationships(*fields, [*named], types)
 
 
 def _settings(
@@ -216,9 +236,9 @@ def _deletions(
     return changes if len(changes) < rows_min else [operation(_array(sorted(map(_ID, changes))))]
 
 
-def _columns(creations: list[Any], keys: list[str]) -> dict[str, Vector]:
+def _columns(creations: list[Any], keys: Iterable[str]) -> dict[str, Vector]:
     rows = [*map(_PROPERTIES, creations)]
-    return {key: Vector.from_values([*map(itemgetter(key), rows)]) for key in keys}
+    return {key: Vector.from_values([*map(dict.get, rows, repeat(key))]) for key in keys}
 
 
 def _array(numbers: Iterable[int]) -> IntArray:

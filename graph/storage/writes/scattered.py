@@ -58,9 +58,7 @@ def with_single_changes(write_set: WriteSet) -> WriteSet:
     for step in given:
         rows_max, split = _SPLITS.get(type(step), (0, None))
         if split is not None and is_scattered(step.ids, rows_max):
-            ids = step.ids.tolist()
-            if len(set(ids)) == len(ids):  # with repeated ids, splitting would change the counters
-                steps += split(step, ids)
-                continue
-        steps.append(step)
+            steps += split(step, step.ids.tolist())
+        else:
+            steps.append(step)
     return WriteSet(steps, is_checked=write_set.is_checked)

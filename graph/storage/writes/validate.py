@@ -21,7 +21,7 @@ from msgspec import Struct
 from rayft.graph import gql
 from rayft.graph.errors import ConflictError, ConnectedNodeError, GraphError
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct, is_ascending
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.entity_changes import (
@@ -38,9 +38,9 @@ from rayft.graph.storage.write_set import (
     CreateRelationships,
     DeleteNodes,
     DeleteRelationships,
-    Operation,
     SetRelationshipProperty,
     WriteSet,
+    ids_in,
 )
 from rayft.graph.storage.writes.constraints import Claims, check_constraints
 from rayft.graph.values.vector import IntArray
@@ -103,7 +103,7 @@ class _Ids(Struct):
     stored: Bitmap | RelationshipTable
     singles: set[int] = set()  # ids created by single-entity steps
     arrays: list[IntArray] = []  # ids created by columnar steps
-    # Ids that were referenced before any creation, which ``finish`` looks up together.
+    # Ids that were referenced since the last creation, which are looked up together.
     needed: list[IntArray] = []
     _needed_count: int = 0
     # ``_members`` caches the ids in ``arrays[:_entered]`` as a set.
@@ -111,6 +111,8 @@ class _Ids(Struct):
     _entered: int = 0
 
     def create_one(self, new: int) -> None:
+        if self.needed:
+            self._look_up_needed()
         if not 0 <= new < ID_MAX:
             raise GraphError(f"{self.what} id {new} is not in 0 .. {ID_MAX - 1}")
         if new in self.singles:
@@ -121,7 +123,9 @@ class _Ids(Struct):
 
     def create(self, ids: IntArray, unused: int) -> None:
         """Record created ids. No stored id is greater than or equal to ``unused``."""
-        ascending = bool((ids[1:] > ids[:-1]).all())
+        if self.needed:
+            self._look_up_needed()
+        ascending = is_ascending(ids)
         ids = ids if ascending else np.sort(ids)
         if ids.item(0) < 0 or ids.item(-1) >= ID_MAX:
             raise GraphError(f"{self.what} ids must be in 0 .. {ID_MAX - 1}")
@@ -133,15 +137,33 @@ class _Ids(Struct):
         self.arrays.append(ids)
 
     def need_one(self, one: int) -> None:
-        if one not in self.singles and one not in self.stored:
-            self._need_created(np.array([one]))
+        if one not in self.singles and one not in self.stored and not self._in_arrays(one):
+            raise self._gone(one)
 
     def need(self, ids: IntArray) -> None:
-        if self.singles or self.arrays or self._needed_count + len(ids) > _IDS_AT_ONCE_MAX:
-            self._need_created(ids[~self.stored.mask(ids)])
-        else:
-            self.needed.append(ids)
-            self._needed_count += len(ids)
+        self.needed.append(ids)
+        self._needed_count += len(ids)
+        if self._needed_count > _IDS_AT_ONCE_MAX:
+            self._look_up_needed()
+
+    def _look_up_needed(self) -> None:
+        ids = self.needed[0] if len(self.needed) == 1 else np.concatenate(self.needed)
+        self.needed, self._needed_count = [], 0
+        if np.count_nonzero(is_stored := self.stored.mask(ids)) < len(ids):
+            self._need_created(ids[~is_stored])
+
+    def _in_arrays(self, one: int) -> bool:
+        for array in self.arrays[-4:]:
+            if array.item(0) <= one <= array.item(-1) == array.item(0) + len(array) - 1:
+                return True
+        return one in self._array_members()
+
+    def _array_members(self) -> set[int]:
+        members = self._members = self._members or set()
+        for array in self.arrays[self._entered :]:
+            members.update(array.tolist())
+        self._entered = len(self.arrays)
+        return members
 
     def _need_created(self, ids: IntArray) -> None:
         for array in self.arrays[-4:]:  # fast path: the ids usually lie in a range just created
@@ -149,19 +171,14 @@ class _Ids(Struct):
             if len(ids) and high - low == len(array) - 1:
                 ids = ids[(ids < low) | (ids > high)]
         if len(ids):
-            members = self._members = self._members or set()
-            for array in self.arrays[self._entered :]:
-                members.update(array.tolist())
-            self._entered = len(self.arrays)
+            members = self._array_members()
             for one in ids.tolist():
                 if one not in members and one not in self.singles:
                     raise self._gone(one)
 
     def finish(self) -> None:
         if self.needed:
-            ids = np.concatenate(self.needed)
-            for gone in ids[~self.stored.mask(ids)][:1].tolist():
-                raise self._gone(gone)
+            self._look_up_needed()
         if len(self.arrays) + bool(self.singles) > 1:
             ids = np.concatenate([*self.arrays, np.fromiter(self.singles, np.int64)])
             if len(distinct(ids)) != len(ids):
@@ -180,14 +197,13 @@ class _Ids(Struct):
 def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
     """Return the nodes that a write set deletes although they would still have a relationship."""
     if (changes := write_set.entity_changes) is None:
-        operations = write_set.operations
-        nodes, gone = _ids_of(operations, DeleteNodes), _ids_of(operations, DeleteRelationships)
+        steps, links = write_set.steps, (CreateRelationships, NewRelationship)
+        nodes = distinct(ids_in(steps, (DeleteNodes, NodeDeleted)))
+        gone = distinct(ids_in(steps, (DeleteRelationships, RelationshipDeleted)))
         rows, relationships, _ = root.expand(nodes, "both", None)
-        ends = [nodes[rows[~among(relationships, gone)]]]
-        for op in operations:
-            if isinstance(op, CreateRelationships):
-                kept = ~among(op.ids, gone)
-                ends += op.sources[kept], op.targets[kept]
+        kept = ~among(ids_in(steps, links), gone)
+        ends = [ids_in(steps, links, end)[kept] for end in ("source", "target")]
+        ends.append(nodes[rows[~among(relationships, gone)]])
         return [node for some in ends for node in distinct(some[among(some, nodes)]).tolist()]
     deleted = {change.id for change in changes if type(change) is NodeDeleted}
     removed = {change.id for change in changes if type(change) is RelationshipDeleted}
@@ -202,19 +218,13 @@ def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
     return found
 
 
-def _ids_of(
-    operations: Sequence[Operation], kind: type[DeleteNodes] | type[DeleteRelationships]
-) -> IntArray:
-    """The ids of all operations of one kind, ascending, each once."""
-    arrays = [op.ids for op in operations if isinstance(op, kind)]
-    return distinct(np.concatenate(arrays)) if arrays else np.zeros(0, dtype=np.int64)
-
-
 def dangling(root: IndexReads, write_set: WriteSet) -> tuple[int, ...]:
     """Return the deleted nodes that still have relationships after ``write_set`` was applied."""
     if _DELETIONS.isdisjoint(map(type, write_set.steps)):
         return root.dangling
-    gone = _ids_of(write_set.operations, DeleteNodes)
+    gone = distinct(ids_in(write_set.steps, (DeleteNodes, NodeDeleted)))
+    if not len(gone) and not root.dangling:
+        return ()
     ids = np.concatenate([gone, np.array(root.dangling, dtype=np.int64)])
     rows, _, _ = root.expand(ids, "both", None)
     return tuple(distinct(ids[rows]).tolist())

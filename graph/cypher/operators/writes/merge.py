@@ -15,11 +15,13 @@ import sys
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
+from operator import eq
 from typing import Any
 
 import numpy as np
 
 from rayft.graph import gql
+from rayft.graph.cypher.expressions.basic import has_nulls
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import (
     Execution,
@@ -45,7 +47,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, POINT, SEARCHED, TEXT
 from rayft.graph.values.references import PathRef, boxed
 from rayft.graph.values.semantics import group_key
-from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "BatchMergeOperator",
@@ -99,7 +101,7 @@ def _refuse_unequal(columns: dict[str, Vector], what: str) -> None:
 
 def _has_null(vector: Vector) -> bool:
     is_inside = vector.kind is Kind.OBJECT and has_null_inside(vector.data.tolist())
-    return is_inside or bool(vector.null_mask().any())
+    return is_inside or has_nulls(vector)
 
 
 def _has_nan(vector: Vector) -> bool:
@@ -120,36 +122,41 @@ def row_keys(columns: dict[str, Vector], rows: int) -> list[Any]:
     if not columns:
         return [()] * rows
     lists = [_value_keys(vector) for vector in columns.values()]
-    return [None if None in row else row for row in zip(*lists, strict=True)]
+    keys = list(zip(*lists, strict=True))
+    has_unequal = any(None in values for values in lists)
+    return [None if None in key else key for key in keys] if has_unequal else keys
 
 
 def _completed(
-    execution: Execution, chunk: Chunk, blueprint: Blueprint, found: _Found, keys: list[Any]
+    execution: Execution, chunk: Chunk, blueprint: Blueprint, found: _Found, keys: list[Vector]
 ) -> tuple[Chunk, list[bool]]:
     """Create the entities that were not found, and join each row with its entities.
 
     Also returns which rows created theirs. Among rows with the same key, the first creates the
-    entity and the others match it. A row without a key always creates one.
+    entity and the others match it. A row's key is its values in the columns ``keys``.
     """
     rows, columns = found
     created = np.zeros(len(rows), dtype=np.bool_)
-    missing = np.flatnonzero(np.bincount(rows, minlength=chunk.length) == 0)
+    missing = (np.bincount(rows, minlength=chunk.length) == 0).nonzero()[0]
     if len(missing):
         first: dict[Any, int] = {}
-        creators = np.array(
-            [r if keys[r] is None else first.setdefault(keys[r], r) for r in missing.tolist()]
-        )
+        lists = [_value_keys(vector.take(missing)) for vector in keys] or [[0] * len(missing)]
+        wanted = lists[0] if len(lists) == 1 else zip(*lists, strict=True)
+        creators = np.fromiter(map(first.setdefault, wanted, missing.tolist()), np.int64)
         creating = missing[creators == missing]
         step = writer_of(execution).new_step()
         made = blueprint.build(chunk.take(creating, len(creating)), execution, step).columns
         step.note_merged()
         writer_of(execution).apply(step)
         places = creating.searchsorted(creators)
-        columns = {n: np.append(ids, made[n].data[places]) for n, ids in columns.items()}
-        rows, created = np.append(rows, missing), np.append(created, creators == missing)
+        columns = {n: np.concatenate((ids, made[n].data[places])) for n, ids in columns.items()}
+        rows = np.concatenate((rows, missing))
+        created = np.concatenate((created, creators == missing))
     order = rows.argsort(kind="stable")
     added = {name: Vector(kind, columns[name][order]) for name, kind in blueprint.kinds.items()}
-    return pick(chunk, rows[order], added), created[order].tolist()
+    is_one_each = len(rows) == chunk.length
+    joined = chunk.with_columns(added) if is_one_each else pick(chunk, rows[order], added)
+    return joined, created[order].tolist()
 
 
 def finish(
@@ -159,12 +166,8 @@ def finish(
     created: list[bool],
 ) -> Iterator[Chunk]:
     """Apply ON CREATE to the rows marked ``created`` and ON MATCH to the rest; yield all rows."""
-    mask = np.array(created, dtype=np.bool_)
-    for items, rows in (
-        (actions.on_create, np.flatnonzero(mask)),
-        (actions.on_match, np.flatnonzero(~mask)),
-    ):
-        if items.steps and len(rows):
+    for items, is_new in ((actions.on_create, True), (actions.on_match, False)):
+        if items.steps and len(rows := (np.array(created, np.bool_) == is_new).nonzero()[0]):
             items.run(execution, joined.take(rows, len(rows)))
     yield from slices(joined, execution.chunk_rows)
 
@@ -254,12 +257,16 @@ class MergeNodeOperator(BatchMergeOperator):
         self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]
     ) -> tuple[Chunk, list[bool]]:
         node = self.blueprint.nodes[0]
-        keys = row_keys(columns, chunk.length)
-        found = self._find(execution, columns, keys)
-        each = [found.get(key, ()) for key in keys]
-        rows = arange(chunk.length).repeat([*map(len, each)])
-        ids = {node.variable: np.fromiter(chain.from_iterable(each), np.int64)}
-        return _completed(execution, chunk, self.blueprint, (rows, ids), keys)
+        if (pairs := _in_exact_index(execution.context.root, node.labels, columns)) is not None:
+            rows, ids = pairs
+        else:
+            keys = row_keys(columns, chunk.length)
+            by_key = self._find(execution, columns, keys)
+            each = [by_key.get(key, ()) for key in keys]
+            rows = arange(chunk.length).repeat([*map(len, each)])
+            ids = np.fromiter(chain.from_iterable(each), np.int64)
+        found = rows, {node.variable: ids}
+        return _completed(execution, chunk, self.blueprint, found, [*columns.values()])
 
     # ----------------------------------------------------------------- finding
 
@@ -311,6 +318,24 @@ class MergeNodeOperator(BatchMergeOperator):
                 found.setdefault(key, []).append(id)
 
 
+def _in_exact_index(
+    root: GraphReads, labels: tuple[str, ...], columns: dict[str, Vector]
+) -> tuple[IntArray, IntArray] | None:
+    """Return the (rows, ids) of all matching nodes; None unless an index has all of the keys."""
+    index = index_for(root, labels, columns)
+    if index is None or len(set(index[1])) < len(columns):
+        return None
+    info = root.range_index(NODE, *index)
+    if len(labels) > 1 and info.constraint is None:  # each row could find many without the labels
+        return None
+    rows, ids = root.index_lookup_rows(info, [columns[key] for key in index[1]])
+    for label in labels:
+        if label != index[0]:
+            has_label = root.has_label(ids, label)
+            rows, ids = rows[has_label], ids[has_label]
+    return rows, ids
+
+
 def index_for(
     root: GraphReads, labels: tuple[str, ...], columns: Collection[str]
 ) -> tuple[str, tuple[str, ...]] | None:
@@ -348,29 +373,27 @@ class MergeRelationshipOperator(BatchMergeOperator):
         sources = _bound_end(chunk, new.source)
         targets = _bound_end(chunk, new.target)
         root, direction = execution.context.root, "both" if self.undirected else "out"
+        keys = [*columns.values()]
         if new.name is None:
-            types = [new.type] * chunk.length
             between = relationships_between(root, sources, targets, direction, (new.type,))
         else:
             names = boxed(new.name.evaluate(chunk, execution.context))
-            types = [one_type(given_names(name)) for name in names]
+            types = [n if type(n) is str and n else one_type(given_names(n)) for n in names]
+            keys.append(Vector.objects(types, Kind.STRING))
             between = _named_between(root, sources, targets, direction, types)
-        keys = row_keys(columns, chunk.length)
         found_rows, found_ids = [_NO_IDS], [_NO_IDS]
         for rows, ids in between:
             execution.budget.check()
-            same: Any = slice(None)
-            if columns:
-                values = {key: root.relationship_property(ids, key) for key in columns}
-                held = zip(rows.tolist(), row_keys(values, len(ids)), strict=True)
-                same = np.array([key is not None and key == keys[r] for r, key in held], np.bool_)
+            same = np.ones(len(ids), np.bool_)
+            for key, vector in columns.items() if len(ids) else ():
+                same &= _are_equal(root.relationship_property(ids, key), vector.take(rows))
             found_rows.append(rows[same])
             found_ids.append(ids[same])
         if self.undirected:
             sources, targets = np.minimum(sources, targets), np.maximum(sources, targets)
-        whole = _with_keys(keys, types, sources.tolist(), targets.tolist())
+        keys += Vector(Kind.INT, sources), Vector(Kind.INT, targets)
         found = np.concatenate(found_rows), {new.variable: np.concatenate(found_ids)}
-        return _completed(execution, chunk, self.blueprint, found, whole)
+        return _completed(execution, chunk, self.blueprint, found, keys)
 
 
 def _named_between(
@@ -393,9 +416,12 @@ def _named_between(
             yield some[rows], ids
 
 
-def _with_keys(keys: list[Any], *more: list[Any]) -> list[Any]:
-    """Extend each row's key by its values in ``more``. A key that is None stays None."""
-    return [None if row[0] is None else row for row in zip(keys, *more, strict=True)]
+def _are_equal(stored: Vector, wanted: Vector) -> BoolArray:
+    """Compare two columns row by row. ``wanted`` has no null and no NaN."""
+    if stored.typed and stored.kind is wanted.kind:
+        same: BoolArray = (stored.data == wanted.data) & ~stored.null_mask()
+        return same
+    return np.fromiter(map(eq, _value_keys(stored), _value_keys(wanted)), np.bool_)
 
 
 class MergeNeighbourOperator(BatchMergeOperator):
@@ -424,14 +450,14 @@ class MergeNeighbourOperator(BatchMergeOperator):
         self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]
     ) -> tuple[Chunk, list[bool]]:
         general = self.general
-        ends = [_bound_end(chunk, name).tolist() for name in general.bound]
+        ends = [Vector(Kind.INT, _bound_end(chunk, name)) for name in general.bound]
         argument = chunk.with_columns({general.row: Vector(Kind.INT, arange(chunk.length))})
         matches = consume(general.match, execution.inner(argument, general.row))
         ids = {
             name: np.concatenate([_NO_IDS, *(match.columns[name].data for match in matches)])
             for name in (general.row, *general.names)
         }
-        keys = _with_keys(row_keys(columns, chunk.length), *ends)
+        keys = [*columns.values(), *ends]
         return _completed(execution, chunk, self.blueprint, (ids.pop(general.row), ids), keys)
 
 

@@ -28,9 +28,9 @@ _ROWS_MAX = 1_024  # drawn: 8..16
 
 @dataclass(frozen=True, slots=True)
 class RowByRow:
-    """Runs a MERGE or a writing subquery row by row, and caches the code generated for that."""
+    """Runs a MERGE, SET or writing subquery row by row, and caches the code generated for that."""
 
-    plan: p.Merge | p.Apply
+    plan: p.Merge | p.Update | p.Apply
     procedures: Procedures
     functions: Functions
     programs: dict[Any, Any] = field(default_factory=dict)
@@ -45,19 +45,35 @@ class RowByRow:
 
         ``one_row`` runs a single row on the operators, where generated code is not used.
         """
-        generated = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
+
+        def singly(execution: Execution, rows: Chunk) -> Iterator[Chunk]:
+            for row in slices(rows, 1):
+                execution.budget.check()
+                yield from one_row(execution, row)
+
+        return self.run_pieces(execution, chunk, singly)
+
+    def run_pieces(
+        self,
+        execution: Execution,
+        chunk: Chunk,
+        on_operators: Callable[[Execution, Chunk], Iterable[Chunk]],
+    ) -> Iterator[Chunk]:
+        """Like ``run``, but ``on_operators`` takes any number of consecutive rows."""
+        generated = writer_of(execution).run_piece
+        if generated is None or chunk.length < _ROWS_MIN:
+            yield from on_operators(execution, chunk)
+            return
         start, size, skipped = 0, _ROWS_MAX, _ROWS_MIN
         while start < chunk.length:
             piece = chunk.slice(start, start + size)
-            found = None if generated is None else generated(self, execution, piece)
+            found = generated(self, execution, piece)
             if found is not None:
                 start, size, skipped = start + size, min(2 * size, _ROWS_MAX), _ROWS_MIN
                 if found.length:
                     yield found
                 continue
             if size == _ROWS_MIN:  # the operators take twice as many rows after each failure
-                for row in slices(chunk.slice(start, start + skipped), 1):
-                    execution.budget.check()
-                    yield from one_row(execution, row)
+                yield from on_operators(execution, chunk.slice(start, start + skipped))
                 start, skipped = start + skipped, 2 * skipped
             size = _ROWS_MIN

@@ -37,6 +37,7 @@ from rayft.graph.storage.writes.unchanged import without_unchanged
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.nested.float_lists import packed_lists
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
+from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
@@ -175,7 +176,7 @@ def stored(vector: Vector) -> Vector:
     """
     if vector.kind in (Kind.NODE, Kind.RELATIONSHIP):  # such a column is storable only if all null
         return Vector.objects(boxed(vector))
-    if vector.kind is not Kind.OBJECT:
+    if vector.kind is not Kind.OBJECT or isinstance(vector, TemporalVector):
         return vector
     if (matrix := packed_lists(vector)) is not None:
         return matrix

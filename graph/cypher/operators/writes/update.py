@@ -4,13 +4,16 @@ Independent rows run together, one item at a time. Rows conflict if one writes a
 another reads or writes. Conflicting rows run in *waves*. If all items write and read only one
 variable, the k-th row of each entity runs in the k-th wave. In the rare other cases, each row is
 its own wave. So ``SET n.count = n.count + 1`` counts every row, even if ``n`` repeats.
+
+A wave has the fixed cost of many rows. So the rows of small waves run in generated code instead.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
-from itertools import compress
+from dataclasses import dataclass, field
+from itertools import pairwise, repeat
 from typing import Any
 
 import numpy as np
@@ -22,6 +25,7 @@ from rayft.graph.cypher.operators.base import (
     concat_chunks,
     slices,
 )
+from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import (
     columns_by_key,
     consume,
@@ -44,9 +48,13 @@ from rayft.graph.values.references import (
     has_references,
 )
 from rayft.graph.values.semantics import equals
-from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["UpdateItems", "UpdateOperator", "UpdateStep", "entity_reads", "share_entities"]
+
+# A wave of fewer rows takes longer on the operators than in generated code.
+_WAVE_ROWS_MIN = 64  # drawn: 1..4
+_LABEL_ACTIONS = ("add_labels", "remove_labels")
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,15 +86,36 @@ class UpdateItems:
     parameters: frozenset[str] = frozenset()  # the parameters that the items read
     each_row: bool = False  # whether a function may read entities that are not in its row
     reads_ends: bool = False  # whether a function reads the nodes of any relationship that it gets
+    each: RowByRow | None = None  # runs the items as generated code
+    variables: frozenset[str] = frozenset()  # all that the items mention
+    # The variables that are read only as in ``row.key``, with those keys.
+    fields: Mapping[str, frozenset[str]] = field(default_factory=dict)
 
     def run(self, execution: Execution, chunk: Chunk) -> None:
         """Apply all items to the rows of a chunk."""
         if not self.steps or not chunk.length:
             return
-        each_row = self.each_row or execution.context.may_hold_entities(self.parameters)
-        for rows in _one_by_one(chunk.length) if each_row else self._waves(execution, chunk):
+        is_left = None
+        for rows in self._waves(execution, chunk):
             execution.budget.check()
-            self._apply(execution, chunk if rows is None else chunk.take(rows, len(rows)))
+            if rows is None:
+                self._apply(execution, chunk)
+                return
+            is_left = np.ones(chunk.length, np.bool_) if is_left is None else is_left
+            if len(rows) < _WAVE_ROWS_MIN and self.each is not None:  # no later wave is larger
+                left = is_left.nonzero()[0]
+                columns = {name: chunk.columns[name].take(left) for name in sorted(self.variables)}
+                for _ in self.each.run_pieces(execution, Chunk(columns, len(left)), self._in_waves):
+                    execution.budget.check()
+                return
+            self._apply(execution, chunk.take(rows, len(rows)))
+            is_left[rows] = False
+
+    def _in_waves(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        for rows in self._waves(execution, chunk):
+            wave = chunk if rows is None else chunk.take(rows, len(rows))
+            self._apply(execution, wave)
+            yield wave
 
     def keeps(self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]) -> bool:
         """Whether no ``+=`` item changes the properties (``columns``) that MERGE matches on."""
@@ -101,13 +130,18 @@ class UpdateItems:
                     continue
                 maps = MapVector([*map(maps.get, keys)], keys, maps.present)
             for row, value in enumerate(boxed(maps)):
-                for key, new in (map_of(value, execution.context.root) or {}).items():
-                    if key in held and equals(held[key][row], new) is not True:
+                new = map_of(value, execution.context.root) or {}
+                for key, old in held.items():
+                    if key in new and equals(old[row], new[key]) is not True:
                         return False
         return True
 
     def _apply(self, execution: Execution, chunk: Chunk) -> None:
         writer = writer_of(execution)
+        if chunk.length > 1 and self._may_overwrite_each_other() and self._has_repeats(chunk):
+            for part in slices(chunk, execution.chunk_rows):
+                writer.update(_in_row_order(self.steps, part, execution))
+            return
         pending, is_given = writer.new_step(), execution.context.may_hold_entities(self.parameters)
         for step in self.steps:
             if not pending.empty and (step.looks or (is_given and not step.is_joined)):
@@ -119,14 +153,32 @@ class UpdateItems:
                 _add(step, kind, ids, part, execution, pending)
         writer.update(pending)
 
+    def _may_overwrite_each_other(self) -> bool:
+        """Whether the order of items and rows may matter for one property of an entity."""
+        steps = [step for step in self.steps if step.action not in _LABEL_ACTIONS]
+        if len(steps) == 1:
+            return steps[0].action == "replace"
+        return len({step.key for step in steps if step.action == "property"}) < len(steps)
+
+    def _has_repeats(self, wave: Chunk) -> bool:
+        """Whether a wave has an entity twice. Its items then have one subject, and read none."""
+        subjects = _subjects(wave.columns[str(self.steps[0].variable)])
+        return any(len(distinct(ids)) < len(ids) for _, _, ids in subjects)
+
     # ----------------------------------------------------------------- waves
 
     def _waves(self, execution: Execution, chunk: Chunk) -> Iterator[IntArray | None]:
         """Yield successive batches of rows that do not conflict. None means all rows."""
+        if chunk.length == 1:
+            yield None
+            return
+        if self.each_row or execution.context.may_hold_entities(self.parameters):
+            yield from _one_by_one(chunk.length)
+            return
         subjects = {step.variable for step in self.steps}
-        reads = entity_reads(chunk, frozenset().union(*(s.reads for s in self.steps)))
+        reads = entity_reads(chunk, frozenset().union(*(s.reads for s in self.steps)), self.fields)
         alone = len(subjects) == 1 and None not in subjects
-        if chunk.length == 1 or (alone and reads is not None and not reads):
+        if alone and reads is not None and not reads:
             yield None
             return
         if reads is None or None in subjects:
@@ -153,17 +205,20 @@ def _one_by_one(length: int) -> Iterator[IntArray]:
         yield np.array((row,), dtype=np.int64)
 
 
-def entity_reads(chunk: Chunk, names: frozenset[str]) -> frozenset[str] | None:
+def entity_reads(
+    chunk: Chunk, names: frozenset[str], fields: Mapping[str, frozenset[str]] | None = None
+) -> frozenset[str] | None:
     """Return the columns among ``names`` that hold nodes or relationships.
 
-    Returns None if a column may have entities inside other values, such as lists or maps.
+    Returns None if a column may have entities inside other values, such as lists or maps. Of a
+    column of maps that is named in ``fields``, only those keys count.
     """
     entities: set[str] = set()
     for name in names:
         vector = chunk.columns[name]
         if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
             entities.add(name)
-        elif _holds_entities(vector):
+        elif _holds_entities(vector, fields.get(name) if fields else None):
             return None
     return frozenset(entities)
 
@@ -178,11 +233,16 @@ def share_entities(chunk: Chunk, reads: frozenset[str], names: frozenset[str]) -
     return _conflict([chunk.columns[name] for name in written], [])
 
 
-def _holds_entities(vector: Vector) -> bool:
+def _holds_entities(vector: Vector, keys: frozenset[str] | None = None) -> bool:
     """Whether a column has an entity at any depth. This does not unpack packed embeddings."""
     if isinstance(vector, MapVector) and vector.present is None:
         return any(map(_holds_entities, vector.fields))
-    return vector.plain_size() == np.inf and has_references(boxed(vector))
+    if vector.plain_size() != np.inf:
+        return False
+    values = boxed(vector)
+    if keys is not None and set(map(type, values)) == {dict}:
+        return any(has_references([*map(dict.get, values, repeat(key))]) for key in keys)
+    return has_references(values)
 
 
 def _conflict(written: list[Vector], read: list[Vector]) -> bool:
@@ -214,9 +274,9 @@ def _by_occurrence(vector: Vector) -> Iterator[IntArray]:
     lengths = np.diff(np.concatenate((starts, (len(ids),))))
     occurrence = np.empty(len(ids), dtype=np.int64)
     occurrence[order] = np.arange(len(ids)) - np.repeat(starts, lengths)
-    yield from np.split(
-        np.argsort(occurrence, kind="stable"), np.bincount(occurrence).cumsum()[:-1]
-    )
+    rows = np.argsort(occurrence, kind="stable")
+    for start, stop in pairwise([0, *np.bincount(occurrence).cumsum().tolist()]):
+        yield rows[start:stop]
 
 
 # --------------------------------------------------------------------------- one item
@@ -259,15 +319,7 @@ def _add(
     pending: WriteSet,
 ) -> None:
     """Add one item's writes to ``pending``. ``ids`` has the entity to update for each row."""
-    counters = writer_of(execution).counters
-    if counters.nodes_deleted or counters.relationships_deleted:
-        # Property writes to entities that this statement has deleted are ignored, as in Neo4j.
-        root = execution.context.root
-        alive = root.nodes_alive(ids) if kind is Kind.NODE else root.relationships_alive(ids)
-        if not alive.all() and step.action not in ("add_labels", "remove_labels"):
-            rows = np.flatnonzero(alive)
-            ids, chunk = ids[rows], chunk.take(rows, len(rows))
-    if step.action in ("add_labels", "remove_labels"):
+    if step.action in _LABEL_ACTIONS:
         if kind is not Kind.NODE:
             raise CypherTypeError(f"Only nodes have labels, but got a {kind_name(kind)}.")
         change = pending.add_label if step.action == "add_labels" else pending.remove_label
@@ -277,6 +329,7 @@ def _add(
             change(ids[rows], label)
         return
     assert step.value is not None
+    ids, chunk = _without_deleted(kind, ids, chunk, execution)
     vector = _values(step.value, chunk, execution)
     if step.action == "dynamic_property":
         for key, rows in _named_rows(step, chunk, execution):
@@ -287,8 +340,6 @@ def _add(
         return
     if isinstance(vector, MapVector) and not vector.null_mask().any():
         if step.action == "replace":
-            kept = np.flatnonzero(_last_of_each(ids))
-            ids, vector = ids.take(kept), vector.take(kept)
             _remove_others(pending, kind, ids, [dict.fromkeys(vector.keys)] * len(ids), execution)
         for key, column in zip(vector.keys, vector.fields, strict=True):
             execution.budget.check()
@@ -296,12 +347,67 @@ def _add(
         return
     maps = maps_of(vector, execution.context.root)
     if step.action == "replace":
-        # If several rows replace the properties of the same entity, the last row wins.
-        last = _last_of_each(ids)
-        ids, maps = ids[last], list(compress(maps, last.tolist()))
         _remove_others(pending, kind, ids, maps, execution)
     for key, rows, column in columns_by_key(maps):
         _set(pending, kind, ids[rows], key, column)
+
+
+def _without_deleted(
+    kind: Kind, ids: IntArray, chunk: Chunk, execution: Execution
+) -> tuple[IntArray, Chunk]:
+    """Drop the rows of entities that the statement has deleted. Neo4j ignores such writes, too."""
+    counters, root = writer_of(execution).counters, execution.context.root
+    if counters.nodes_deleted or counters.relationships_deleted:
+        alive = root.nodes_alive(ids) if kind is Kind.NODE else root.relationships_alive(ids)
+        if len(rows := np.flatnonzero(alive)) < len(ids):
+            return ids[rows], chunk.take(rows, len(rows))
+    return ids, chunk
+
+
+def _in_row_order(steps: tuple[UpdateStep, ...], chunk: Chunk, execution: Execution) -> WriteSet:
+    """Return the writes of items with one subject. A key's values are ordered by row and item."""
+    execution.budget.check()
+    pending = writer_of(execution).new_step()
+    setting = [step for step in steps if step.action not in _LABEL_ACTIONS]
+    for kind, rows, all_ids in _subjects(steps[0].subject.evaluate(chunk, execution.context)):
+        part = chunk if rows is None else chunk.take(rows, len(rows))
+        for step in steps:
+            if step.action in _LABEL_ACTIONS:
+                _add(step, kind, all_ids, part, execution, pending)
+        ids, part = _without_deleted(kind, all_ids, part, execution)
+        by_item = [_maps(step, part, execution) for step in setting]
+        maps = [values for row in zip(*by_item, strict=True) for values in row]
+        owners = ids.repeat(len(setting))
+        if any(replaces := [step.action == "replace" for step in setting]):
+            held = _keys_by_entity(kind, distinct(ids), execution)
+            for place, owner in enumerate(owners.tolist()):
+                values = maps[place]
+                if replaces[place % len(setting)]:
+                    maps[place] = {**dict.fromkeys(held.pop(owner, ())), **values}
+                held[owner].update(values)
+        for key, places, column in columns_by_key(maps):
+            _set(pending, kind, owners[places], key, column)
+    return pending
+
+
+def _keys_by_entity(kind: Kind, ids: IntArray, execution: Execution) -> dict[int, dict[str, Any]]:
+    held: dict[int, dict[str, Any]] = defaultdict(dict)
+    for key, rows in execution.context.root.keys_held(ids, of_nodes=kind is Kind.NODE):
+        for owner in ids[rows].tolist():
+            held[owner][key] = None
+    return held
+
+
+def _maps(step: UpdateStep, chunk: Chunk, execution: Execution) -> list[Mapping[str, Any]]:
+    """Evaluate an item to a map of the properties that it sets, for each row."""
+    assert step.value is not None
+    vector = step.value.evaluate(chunk, execution.context)
+    if step.action in ("merge", "replace"):
+        return maps_of(vector, execution.context.root)
+    keys = np.full(chunk.length, step.key, object)
+    for key, rows in _named_rows(step, chunk, execution):
+        keys[rows] = key
+    return [{key: value} for key, value in zip(keys.tolist(), boxed(vector), strict=True)]
 
 
 def _values(value: Compiled, chunk: Chunk, execution: Execution) -> Vector:
@@ -349,14 +455,6 @@ def _remove_others(
         removed = [row for row in rows.tolist() if key not in maps[row]]
         if removed:
             _set(pending, kind, ids[removed], key, Vector.nulls(Kind.OBJECT, len(removed)))
-
-
-def _last_of_each(ids: IntArray) -> BoolArray:
-    """Return a mask that is true at the last occurrence of each id."""
-    last = np.zeros(len(ids), dtype=np.bool_)
-    _, first_from_end = np.unique(ids[::-1], return_index=True)
-    last[len(ids) - 1 - first_from_end] = True
-    return last
 
 
 class UpdateOperator(Operator):

@@ -32,6 +32,29 @@ _JOBS = {
     "replaced": "MERGE (n:N {id: x.a}) SET n = x.fields, n.id = x.a",
     "links": "MERGE (a:N {id: x.a}) MERGE (b:N {id: x.b}) MERGE (a)-[l:R]->(b) SET l += x.fields",
     "counters": "MERGE (a:N {id: x.a}) ON CREATE SET a.n = 1 ON MATCH SET a.n = a.n + 1",
+    "defaults": "MERGE (n:N {id: x.a}) SET n.name = 'none', n += x.fields, n['k' + x.b % 2] = x.i",
+    "removals": "MERGE (n:N {id: x.a}) SET n.size = x.fields.size",
+    "replaced links": "MATCH (:N {id: x.a})-[l]->() SET l = x.fields",
+    "two labels": "MERGE (n:N:M {id: x.a + 6}) MERGE (o:N {size: x.b + 2.0}) "
+    "MERGE (n)-[:R {k: [1, 1.0, 'a', true][x.i % 4]}]-(o)",
+    "transfers": "MERGE (a:N {id: x.a}) MERGE (b:N {id: x.b}) "
+    "SET a.n = coalesce(a.n, 0) - x.i, b.n = coalesce(b.n, 0) + a.n % 7",
+    "appends": "MERGE (n:N {id: x.a % 3}) SET n.all = coalesce(n.all, []) + x.i",
+    "optional keys": "CALL (x) { OPTIONAL MATCH (o:Doc {i: x.i - 3}) CREATE (d:Doc {i: x.i}) "
+    "SET d += x.fields WITH * WHERE o IS NOT NULL CREATE (o)-[l:R]->(d) SET l = x.fields }",
+    "no index": "CALL (x) { MERGE (g:Group {id: x.a * [1, 1.0][x.i % 2]}) SET g.id = x.b "
+    "WITH g WHERE x.i % 3 = 0 REMOVE g:Group SET g:Former WITH count(*) AS n "
+    "MATCH (f:Former {id: x.a}) SET f:Group WITH f WHERE x.i % 2 = 0 DETACH DELETE f }",
+    "new keys": "CALL (x) { MERGE (n:N {id: x.a}) WITH n WHERE NOT EXISTS { (:N {id: x.b}) } "
+    "SET n.id = x.b WITH n WHERE x.i % 2 = 0 REMOVE n:N }",
+    "dynamic types": "CALL (x) { MERGE (a:N {id: x.a % 3}) MERGE (b:N {id: x.b % 3}) "
+    "MERGE (a)-[l:$('T' + x.i % 2)]->(b) WITH l WHERE x.i % 5 = 0 DELETE l }",
+    **{
+        f"branches to R and {other}": "MERGE (n:N {id: x.a % 3}) WITH n, x CALL (n, x) { "
+        "MATCH (g:Group {id: x.b % 2}) MERGE (n)-[l:R]->(g) SET l.i = x.i UNION "
+        f"MATCH (g:Group {{id: x.i % 2}}) MERGE (n)-[l:{other}]->(g) SET l.i = -x.i }}"
+        for other in "RS"
+    },
     "newer wins": "CALL (x) { MERGE (n:N {id: x.a}) "
     "WITH n WHERE coalesce(n.version, -1) < x.i - x.b SET n += x.fields, n.version = x.i - x.b }",
     "timeline": f"CALL (x) {{ {_LAST} WITH e, old WHERE old IS NOT NULL "
@@ -101,16 +124,22 @@ def test_a_batch_writes_what_its_rows_write_one_by_one(job, seed):
         graph, counted, answered = _sent(job, rows, size, in_pieces=True)
         assert _contents(graph) == _contents(expected)
         assert answered == answers
-        if "CALL" not in _JOBS[job]:  # a batch does not count removals of its own values
-            counted.properties_set = counters.properties_set
         assert counted == counters
         assert digest(graph.replayed()) == graph.digest()
 
 
-@pytest.mark.parametrize("job", [job for job in _JOBS if "CALL" in _JOBS[job]])
+@pytest.mark.parametrize("job", _JOBS)
 def test_rows_that_depend_on_each_other_are_logged_in_few_steps(job):
     graph, _, _ = _sent(job, _rows(3, 400), 200, in_pieces=True)
     assert len(graph.log[-1].steps) < 30
+
+
+def test_dependent_rows_do_not_each_scan_a_label_without_an_index():
+    graph = Graph("UNWIND range(1, 5000) AS i CREATE (:N {id: i, version: -1})")
+    graph.engine = _engine(True)
+    rows = [row | {"fields": {}} for row in _rows(4, 200)]
+    graph.run(f"UNWIND $rows AS x {_JOBS['newer wins']}", rows=rows)
+    assert len(graph.log[-1].steps) < 20 < 100 < graph.value("MATCH (n) RETURN max(n.version)")
 
 
 def test_a_later_piece_notices_an_entity_that_an_earlier_one_deleted():
