@@ -47,6 +47,7 @@ from rayft.actors.database.databases.scoped_keys import scoped_key
 from rayft.actors.database.databases.stalls import Stalls
 from rayft.actors.database.execution.isolation.conflicts import ConflictLog
 from rayft.actors.database.execution.isolation.locks import WriteLocks
+from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
 from rayft.actors.database.execution.state_parts import DatabaseState, pending_bytes
 from rayft.actors.database.moves.protocol import MoveStage, Transit
 from rayft.actors.database.past.past import database_of
@@ -205,6 +206,7 @@ class ServerDatabase:
     conflicts = ConflictLog()
     unique_keys = ConflictLog()
     locks = WriteLocks()
+    missed: MissedWrites | None = None  # the small writes since the last batch, on a leader
     _view: Root | None = None
     _quota: Quota | None = None  # valid during this leader's term
     # Set once all servers can read packed chunks and the graph has needed packing.
@@ -310,7 +312,7 @@ class ServerDatabase:
     def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
         """Reset the graph to ``root``, or else to the one in ``Databases.stored``."""
         self.record, self._view, self.newest_file = record, None, inf
-        self.is_suspended = False
+        self.is_suspended, self.missed = False, None
         self._databases.suspended.discard(record.number)
         self.set_saved()
         self.__dict__.pop("head", None)
@@ -517,6 +519,7 @@ class ServerDatabase:
 
     def _show_head(self) -> None:
         """Refresh the view from the head, which has equal contents, so that they share memory."""
+        self.missed = None
         if self.version == self.view_version:  # otherwise the next commit replaces the view
             self._view = None if self.ids is None else self.head.fork()
             if self.leader_view is not None:
@@ -543,7 +546,7 @@ class ServerDatabase:
 
     def undo_to(self, root: Root) -> None:
         """Reset the head to ``root``, because the proposals after that graph were refused."""
-        self.head, self.proposed = root.fork(), None
+        self.head, self.proposed, self.missed = root.fork(), None, None
         self.undo_count += 1
 
     def note_branch_ids(self, root: Root) -> None:
@@ -577,6 +580,7 @@ class ServerDatabase:
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
         self.leader_view = self.proposed = self.ids = self._term_ids = self._quota = None
+        self.missed = None
 
 
 class Databases:

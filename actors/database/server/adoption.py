@@ -105,6 +105,7 @@ class Adoption:
             database = waiting.pop()
             if database.is_open:
                 adopt(database.head, base)
+                database.missed = None
                 database.newest_file = max(base.files, default=0)
             if self._clock() > until:
                 self._submit(lambda: self._step(waiting, done))

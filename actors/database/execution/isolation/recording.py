@@ -345,6 +345,10 @@ class Recording:
             return None
         return statement.rows()
 
+    def own_graph(self) -> Root | None:
+        """Return the snapshot's fork to which the transaction has applied its writes, if any."""
+        return self.work.fork if self._saved is None else None
+
     @property
     def only_gds_writes(self) -> bool:
         """Whether all recorded statements work only on ``gds`` projections."""

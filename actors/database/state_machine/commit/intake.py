@@ -32,6 +32,7 @@ from rayft.actors.database.state_machine.commit.pipeline import (
     CommitPipeline,
     Locked,
 )
+from rayft.actors.database.state_machine.commit.runs import own_fork
 from rayft.actors.database.state_machine.commit.triggers import Supervision, TriggerFailed
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.actors.database.state_machine.replica import Replica
@@ -309,6 +310,9 @@ class Intake:
             with InlineTrial(self.executor.runtime, transaction) as trial:
                 supervision = Supervision(trial.stops, trial.before_rows)
                 self.long_writes.runner.fire(write, start, supervision)
+        elif (fork := own_fork(transaction, self.pipeline.newest)) is not None:
+            fork.check(write_set)
+            write.applied = fork
         return write
 
     def _overtaken(

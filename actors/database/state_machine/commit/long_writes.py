@@ -37,7 +37,7 @@ from rayft.actors.database.execution.failures import timed_out
 from rayft.actors.database.execution.query_threads import give_way
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.stages import Event
-from rayft.actors.database.state_machine.commit.runs import WriteRunner, applied
+from rayft.actors.database.state_machine.commit.runs import WriteRunner, applied, own_fork
 from rayft.actors.database.state_machine.commit.triggers import Supervision
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.errors import CorruptionError, GraphError
@@ -80,6 +80,7 @@ class WriteAttempt:
     seconds: float = 0.0  # processor time, set if the attempt succeeded
     work: float = 0.0  # the estimated cost of applying the write set
     fork: WriteFork | None = None
+    own: Root | None = None  # ``start`` with the writes of a COMMIT, if that was cheap to make
     # Caches, for each older attempt, whether this one changes data that the older one reads.
     disturbs: dict[WriteAttempt, bool] = field(default_factory=dict)
 
@@ -269,6 +270,8 @@ class LongWrites:
                 database = write.context.database
                 attempt = write.attempt = WriteAttempt(database.head.fork(), database.version)
                 write.attempts += 1
+                if write.attempts == 1:
+                    attempt.own = own_fork(write.transaction, attempt.start.fork)
                 if attempt.start.triggers.by_name:
                     write.read_set = self.runner.firer.read_set(
                         write.context, self._read_set(write.context)
@@ -341,6 +344,9 @@ class LongWrites:
             write_set = without_deleted_nodes(recording.work.write_set, start)
             if not write_set.empty:
                 attempt.write = Write(context, [WritePart(write_set, *recording.written.joined())])
+        if attempt.own is not None:
+            attempt.own.check(write_set)
+            attempt.write.applied, attempt.own = attempt.own, None
         if start.triggers.active:
             self.runner.fire(attempt.write, start, supervision)
 

@@ -26,6 +26,7 @@ from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
+from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
 from rayft.actors.database.execution.scheduler import Overran
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
@@ -121,6 +122,7 @@ class CommitPipeline:
         del entered[-len(authors) :]
         # The long writes have already recorded write sets that may now be withdrawn.
         self.long_writes.restart(self.database)
+        self.database.missed = None
         try:
             apply_logged(base := self.database.head.fork(), entered)
         except Exception as error:
@@ -166,6 +168,8 @@ class CommitPipeline:
             self.entered.append(part.encoded)
             if long_writes.writes:
                 long_writes.note(database, part.write_set, len(part.encoded))
+        if root is not None or database.missed is not None:
+            self._note_missed(write)
         if root is None:
             assert write.author is not None, "only transactions wait"
             self._unapplied.append(write.author)
@@ -281,6 +285,16 @@ class CommitPipeline:
             if measures:
                 self.database.check_size(root, write_sets)
             check_names(self.database.record, self.base, root)
+
+    def _note_missed(self, write: Write) -> None:
+        """Keep a small write for the batches that lack it, or begin anew after a batch."""
+        database, part = self.database, write.parts[0]
+        missed, version = database.missed, database.version + 1
+        if not write.is_transaction:
+            database.missed = None
+        elif missed is None or not missed.add(version, part.write_set, len(part.encoded)):
+            is_batch = part.write_set.entity_changes is None
+            database.missed = MissedWrites(version) if is_batch else None
 
     def _publish_keys(self, write: Write) -> None:
         database, locks = self.database, self.database.locks

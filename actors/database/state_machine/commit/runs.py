@@ -10,21 +10,24 @@ thread. They differ only in their ``Supervision``.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 
-from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.graph.engine import Result, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.gds.writing import is_blind
 from rayft.graph.split_writes import may_split
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
-__all__ = ["WriteRunner", "applied"]
+__all__ = ["WriteRunner", "applied", "own_fork"]
 
 
 class WriteRunner:
@@ -96,6 +99,27 @@ class WriteRunner:
                 part.entities = KeySet(part.entities, added.entities).joined()
                 unique = KeySet(unique, added.unique_keys(start)).joined()
             part.unique = unique
+
+
+def own_fork(transaction: OpenTransaction, newest: Callable[[], Root]) -> Root | None:
+    """Make the newest graph with an explicit transaction's writes from that transaction's own fork.
+
+    Returns None if the write set must be applied instead. The caller runs ``Root.check``.
+    """
+    database, recording, view = transaction.database, transaction.recording, transaction.view
+    if database.missed is None or recording is None or view is None or recording.serializable:
+        return None
+    write_set, conflicts = recording.work.write_set, database.conflicts
+    if write_set.entity_changes is not None or write_set.triggers or is_blind(write_set):
+        return None
+    head, keys = newest(), recording.written.joined()[0]
+    if head.triggers.by_name or not conflicts.reaches(view.version):
+        return None
+    with suppress(GraphError):  # applying the write set reports the error
+        missed = None if conflicts.conflict(view.version, keys) else database.missed
+        if missed is not None and (own := recording.own_graph()) is not None:
+            return missed.caught_up(own, write_set, view.version, head)
+    return None
 
 
 def applied(write: Write, start: Root) -> Root:
