@@ -76,6 +76,7 @@ class Overlay:
         "_labels",
         "_lost",
         "_nodes",
+        "_plain_keys",
         "_rekeyed",
         "_relationships",
         "_rewired",
@@ -116,6 +117,8 @@ class Overlay:
         self._stored: dict[tuple[str, bytes], list[int]] = {}
         # Maps a label and property keys, and then their values, to nodes that may have them.
         self._tables: dict[tuple[str | None, tuple[str, ...]], dict[Key, list[int]]] = {}
+        # Property keys that were found to be in the root's catalog, and in no index.
+        self._plain_keys: set[str] = set()
         # The catalog decides the order of labels, keys and types in results.
         self._label_names = root.label_names
         self._type_names = root.type_names
@@ -278,14 +281,17 @@ class Overlay:
         if len(relationships) > _REWIRED_DEGREE_MAX:
             raise NeedsRootError
         deleted = self._relationships.deleted
-        pairs = [
-            pair for pair in zip(relationships, neighbours, strict=True) if pair[0] not in deleted
-        ]
-        gained = self._gained(node, direction, types)
-        pairs += gained
-        if gained and len(pairs) > 1:
+        if not self._new_at(node, types) and deleted.isdisjoint(relationships):
+            return relationships, neighbours
+        pairs = self._gained(node, direction, types)
+        has_gained = bool(pairs)
+        if not deleted.issuperset(relationships):
+            old = zip(relationships, neighbours, strict=True)
+            pairs = [pair for pair in old if pair[0] not in deleted] + pairs
+        if has_gained and len(pairs) > 1:
             pairs.sort(key=lambda pair: self._place(node, direction, pair[0]))
-        return [pair[0] for pair in pairs], [pair[1] for pair in pairs]
+        relationships, neighbours = zip(*pairs, strict=True) if pairs else ((), ())
+        return relationships, neighbours
 
     def _gained(self, node: int, direction: str, types: Types) -> list[tuple[int, int]]:
         """The new relationships of a node, each with the node at its other end."""
@@ -425,14 +431,17 @@ class Overlay:
         self._nodes.created[node] = None
         self._labels[node] = distinct = dict.fromkeys(labels, True)
         for label in labels:
-            self._labelled.setdefault(label, set()).add(node)
-        self._label_names = _with_names(self._label_names, labels)
+            if label not in self._labelled:
+                self._labelled[label] = set()
+                self._label_names = _with_names(self._label_names, (label,))
+            self._labelled[label].add(node)
         self._note_created(self._nodes, node)
         self.counters.nodes_created += 1
         self.counters.labels_added += len(distinct)
         if properties:
             for label in distinct:
-                self._enter(self._root.schema.by_label.get(label, ()), node)
+                if indexes := self._root.schema.by_label.get(label):
+                    self._enter(indexes, node)
             if self._tables:
                 self._add_to_tables(node)
         return node
@@ -469,21 +478,19 @@ class Overlay:
 
     def set_values(self, of_node: bool, owner: int, values: Mapping[str, Any]) -> None:
         """Set properties of a node or a relationship; None removes one."""
-        entities, root = self._nodes if of_node else self._relationships, self._root
-        _refuse_deleted(entities, owner)
+        entities = self._nodes if of_node else self._relationships
+        if owner in entities.deleted:
+            raise NeedsRootError
         self._changed = True
         values = checked_values(values, self.write_set.allows_nested)
-        known = values.keys() <= root.key_names.ids.keys()
-        if not known:
-            self._key_names = self._key_names.with_names(values)
-        reader = self.node_reader if of_node else self.relationship_reader
-        indexes: list[Index] = []
-        entity = NODE if of_node else RELATIONSHIP
+        count = len(values)
         for key, value in values.items():
-            self.counters.properties_set += value is not None or reader(key)(owner) is not None
-            for index in root.schema.concerned(key, entity, self._names_of, owner):
-                if index not in indexes and self._is_moved(index, owner, key, value):
-                    indexes.append(index)
+            if value is None:
+                reader = self.node_reader if of_node else self.relationship_reader
+                count -= reader(key)(owner) is None
+        self.counters.properties_set += count
+        is_plain = self._plain_keys.issuperset(values)
+        known, indexes = (True, ()) if is_plain else self._note_keys(of_node, owner, values)
         # Fold the values into the step that creates the entity, unless they have new keys. New keys
         # need a step of their own, because keys enter the catalog in the order of the steps.
         if known and owner in entities.fresh:
@@ -497,6 +504,25 @@ class Overlay:
             self._enter(indexes, owner)
         if self._tables and of_node:
             self._add_to_tables(owner)
+
+    def _note_keys(
+        self, of_node: bool, owner: int, values: Mapping[str, Any]
+    ) -> tuple[bool, Sequence[Index]]:
+        """Return whether the root knows all keys, and the indexes in which the entity may move."""
+        schema = self._root.schema
+        indexes: list[Index] = []
+        known = values.keys() <= self._root.key_names.ids.keys()
+        if not known:
+            self._key_names = self._key_names.with_names(values)
+        entity, other = (NODE, RELATIONSHIP) if of_node else (RELATIONSHIP, NODE)
+        for key, value in values.items():
+            if schema.is_indexed(key, entity):
+                for index in schema.concerned(key, entity, self._names_of, owner):
+                    if index not in indexes and self._is_moved(index, owner, key, value):
+                        indexes.append(index)
+            elif known and not schema.is_indexed(key, other):
+                self._plain_keys.add(key)
+        return known, indexes
 
     def _names_of(self, entity: str, owner: int) -> Sequence[str]:
         return self.labels_of(owner) if entity == NODE else self.relationship_entry(owner)[:1]

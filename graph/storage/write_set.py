@@ -33,7 +33,14 @@ from rayft.graph.limits import (
     WRITE_SET_OPERATIONS_MAX,
 )
 from rayft.graph.storage.base.distinct import distinct, without
-from rayft.graph.storage.base.keys import NESTED_REMEDY, is_nested, property_value, utf8_bytes
+from rayft.graph.storage.base.keys import (
+    INT64_MAX,
+    INT64_MIN,
+    NESTED_REMEDY,
+    is_nested,
+    property_value,
+    utf8_bytes,
+)
 from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.nested_values import is_path
 from rayft.graph.storage.base.property_types import MAP
@@ -382,7 +389,7 @@ class WriteSet:
     ) -> None:
         """Add a new relationship. ``merged`` says that MERGE created it."""
         _check_name(type)
-        values = checked_values(properties, self.allows_nested)
+        values = checked_values(properties, self.allows_nested) if properties else {}
         change = NewRelationship(id, type, source, target, values)
         self._add(change)
         if merged:
@@ -650,7 +657,13 @@ def checked_values(properties: Mapping[str, Any], nested: bool = False) -> dict[
     for key, value in properties.items():
         if not (0 < len(key) <= _SHORT_NAME and key.isascii()):
             _check_name(key)
-        checked[key] = property_value(list(value) if type(value) is list else value, nested)
+        kind = type(value)
+        if (kind is int and INT64_MIN <= value <= INT64_MAX) or (
+            kind is str and len(value) <= VALUE_BYTES_MAX and value.isascii()
+        ):
+            checked[key] = value
+        else:
+            checked[key] = property_value(list(value) if kind is list else value, nested)
     return checked
 
 

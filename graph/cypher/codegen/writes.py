@@ -20,7 +20,7 @@ from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.writes.create import one_type
 from rayft.graph.cypher.operators.writes.statement_writer import map_of
-from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax import Expression, MapLiteral
 from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.reading.interface import GraphReads
@@ -59,6 +59,9 @@ def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[st
     for new in entities:
         if new.properties is None:
             found[new.variable] = "{}"
+        elif isinstance(new.properties, MapLiteral):
+            g.charge(len(new.properties.items))
+            found[new.variable] = evaluate_boxed(g, new.properties, row)
         else:
             value = evaluate_boxed(g, new.properties, row)
             found[new.variable] = g.assign(g.call(_properties, "run", value))
@@ -66,7 +69,7 @@ def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[st
 
 
 def _properties(run: FunctionRun, value: Any) -> Mapping[str, Any]:
-    found = map_of(value, run.graph)
+    found = value if type(value) is dict else map_of(value, run.graph)
     if found is None:
         raise FallbackError
     run.spend(len(found))
@@ -118,8 +121,9 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
     with before.rows() as row:
         _require(g, [row[name] for name in plan.bound])
         maps = _new_properties(g, plan, row)
-        for properties in maps.values():
-            g.line(g.call(_refuse_unequal, properties))
+        for each in entities:
+            if each.properties is not None:
+                g.line(g.call(_refuse_unequal, maps[each.variable]))
         for given in types:
             g.line(g.call(one_type, _names(g, (), (given,), row)))
         found = g.assign("[]")
@@ -148,7 +152,8 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
 
 def _refuse_unequal(properties: Mapping[str, Any]) -> None:
     for value in properties.values():
-        kind = type(value)
+        if (kind := type(value)) is int or kind is str:
+            continue
         if value is None or (kind is float and value != value):
             raise FallbackError
         if (kind is dict or kind is list) and has_null_inside(value):
@@ -253,6 +258,12 @@ def _delete(g: Generator, plan: p.Delete, enclosing: Enclosing) -> Iterator[Row]
 
 def _delete_all(run: FunctionRun, values: list[Any], detach: bool) -> None:
     graph = run.graph
+    assert isinstance(graph, Overlay)
+    if len(values) == 1 and type(only := values[0]) is RelationshipRef:
+        run.spend(_CHANGE_STEPS)
+        if graph.has_relationship(only.id):
+            graph.delete_relationship(only.id)
+        return
     nodes: set[int] = set()
     relationships: set[int] = set()
     for value in values:
@@ -263,7 +274,8 @@ def _delete_all(run: FunctionRun, values: list[Any], detach: bool) -> None:
             (nodes if type(value) is NodeRef else relationships).add(value.id)
         elif value is not None:
             raise FallbackError
-    assert isinstance(graph, Overlay)
+    if not (nodes or relationships):
+        return
     live = sorted(filter(graph.has_node, nodes))
     run.spend(_CHANGE_STEPS * (len(live) + len(relationships)))
     for node in live if detach else ():

@@ -170,6 +170,8 @@ def _may_equal(value: Any, work: Work | None = None) -> bool:
 
 def equality_key(values: Sequence[Any]) -> bytes | None:
     """The sort key for an equality lookup; None if no stored value can equal ``values``."""
+    if len(values) == 1 and (type(only := values[0]) is int or type(only) is str):
+        return sort_key(only)
     key = b""
     for value in values:
         kind = type(value)

@@ -46,6 +46,8 @@ _RECENT_BYTES_MAX = 2**20  # drawn: 16..2_000
 _SIZE_RATIO = 8  # drawn: 2..4
 # Up to this many entries, handling them one by one is faster than using arrays.
 _FEW_ENTRIES = 32  # drawn: 1..4
+# The same for lookups, whose arrays have a fixed cost for each run.
+_FEW_KEYS = 64  # drawn: 0..4
 # The sample size for estimating the number of distinct keys.
 _SAMPLE_ENTRIES = 64  # drawn: 2..16
 
@@ -148,7 +150,7 @@ class SortedEntries:
 
     def lookup(self, keys: Sequence[bytes | None], unique: bool) -> tuple[IntArray, IntArray]:
         """Look up many keys. Returns sorted parallel arrays of (index into ``keys``, entity id)."""
-        if len(keys) <= _FEW_ENTRIES:
+        if len(keys) <= _FEW_KEYS:
             rows: list[int] = []
             ids: list[int] = []
             for row, key in enumerate(keys):
@@ -160,7 +162,7 @@ class SortedEntries:
 
     def lookup_rows(self, columns: Sequence[Vector], unique: bool) -> tuple[IntArray, IntArray]:
         """Like ``lookup``, but build the keys from ``columns``, one for each indexed property."""
-        is_long = len(columns) == 1 and len(columns[0]) > _FEW_ENTRIES
+        is_long = len(columns) == 1 and len(columns[0]) > _FEW_KEYS
         if is_long and (numbers := plain_numbers(columns[0])) is not None:
             return self._probed([probes_of_numbers(numbers)], unique)
         return self.lookup(equality_keys(columns), unique)

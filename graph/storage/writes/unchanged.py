@@ -50,6 +50,8 @@ def without_unchanged(
     keys = [each.key for each in step.steps if hasattr(each, "key")]
     if len(set(keys)) < len(keys):  # then the order of the steps matters
         return step, 0
+    if len(keys) < 2:  # each entity would keep its only value
+        return step, 0
     steps: list[Step] = step.steps.copy()
     for kind, first in zip((SetNodeProperty, SetRelationshipProperty), new_ids, strict=True):
         settings: dict[int, Any] = {at: one for at, one in enumerate(steps) if type(one) is kind}
@@ -63,18 +65,18 @@ def without_unchanged(
 def _thinned(root: IndexReads, settings: list[_Setting], first_new: int) -> list[_Setting]:
     """Drop the unchanged rows from the settings of one kind of entity."""
     same = [_unchanged_rows(root, each, first_new) for each in settings]
-    if not any(map(np.any, same)):
+    if not any(map(np.count_nonzero, same)):
         return settings
     pairs = list(zip(settings, same, strict=True))
-    written = np.concatenate([each.ids[~mask] for each, mask in pairs])
+    written = distinct(np.concatenate([each.ids[~mask] for each, mask in pairs]))
     # An entity without any change keeps one value: a number, if possible.
     for each, mask in sorted(pairs, key=lambda pair: not pair[0].values.typed):
-        kept = mask & ~among(each.ids, distinct(written))
-        mask &= ~kept
-        written = np.append(written, each.ids[kept])
+        if np.count_nonzero(mask) and np.count_nonzero(kept := mask & ~among(each.ids, written)):
+            mask &= ~kept
+            written = distinct(np.concatenate((written, each.ids[kept])))
     return [
-        replace(each, ids=each.ids[~mask], values=each.values.take(np.flatnonzero(~mask)))
-        if mask.any()
+        replace(each, ids=each.ids[~mask], values=each.values.take((~mask).nonzero()[0]))
+        if np.count_nonzero(mask)
         else each
         for each, mask in pairs
     ]
@@ -83,7 +85,7 @@ def _thinned(root: IndexReads, settings: list[_Setting], first_new: int) -> list
 def _unchanged_rows(root: IndexReads, setting: _Setting, first_new: int) -> BoolArray:
     """Return a mask of the rows whose value is certainly the stored one, and is not null."""
     ids, same = setting.ids, np.zeros(len(setting.ids), np.bool_)
-    if len(rows := np.flatnonzero(ids < first_new)) < _ROWS_MIN:
+    if len(rows := (ids < first_new).nonzero()[0]) < _ROWS_MIN:
         return same
     read = root.node_property if type(setting) is SetNodeProperty else root.relationship_property
 
@@ -97,7 +99,8 @@ def _unchanged_rows(root: IndexReads, setting: _Setting, first_new: int) -> Bool
                 some = rows[start : start + CHUNK_ROWS]
                 same[some] = compared(some)
             # If an entity gets another value, too, the last of its rows must still win.
-            same &= ~among(ids, distinct(ids[~same]))
+            if 0 < np.count_nonzero(same) < len(ids):
+                same &= ~among(ids, distinct(ids[~same]))
             return same
     return np.zeros_like(same)
 
