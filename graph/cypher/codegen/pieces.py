@@ -35,6 +35,8 @@ from rayft.graph.values.vector import Chunk, Kind
 __all__ = ["run_piece"]
 
 _ROWS = f"{p.HIDDEN}rows"  # the parameter by which the function gets its rows
+# The steps between two checks of the statement's limits, which take about a millisecond.
+_STEPS_AT_ONCE_MAX = 512
 
 
 class _PieceProgram(NamedTuple):
@@ -77,7 +79,9 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
     overlay = Overlay(writer.root, writer.allocator, execution.budget.nested_properties)
     with execution.budget.nested() as limits:
         steps_max = program.row_steps_max * rows.length
-        run = FunctionRun(overlay, limits, steps_max, context.without_cache)
+        run = FunctionRun(
+            overlay, limits, steps_max, context.without_cache, granted_max=_STEPS_AT_ONCE_MAX
+        )
         try:
             origins, values = program.function(run, overlay, parameters)
         except GIVEN_UP:

@@ -90,6 +90,7 @@ class FunctionRun(Struct, eq=False):
     # Creates the context lazily, when a function or an operator first needs one.
     _new_context: Callable[[], Context]
     steps: int = FIRST_STEPS  # used or granted so far
+    granted_max: int = _STEPS_AT_ONCE_MAX
     _granted: int = FIRST_STEPS
     _context: Context | None = None
     _work: Work | None = None
@@ -125,7 +126,7 @@ class FunctionRun(Struct, eq=False):
 
     def refill(self, left: int) -> int:
         """Grant the function more steps, after its counter has fallen to ``left``, below zero."""
-        self._granted = min(2 * self._granted, _STEPS_AT_ONCE_MAX)
+        self._granted = min(2 * self._granted, self.granted_max)
         self.take_time(self._granted - left)
         return self._granted
 

@@ -60,11 +60,11 @@ def point(value: Any) -> Point | None:
     """``point({x:, y: [, z:] | longitude:, latitude: [, height:] [, crs: | srid:]})``."""
     if not isinstance(value, dict):
         raise wrong_type("point", "a Map", value)
-    if any(each is None for each in value.values()):
+    if type(None) in map(type, value.values()):
         return None
     geographic = "longitude" in value or "latitude" in value
     names = ("longitude", "latitude") if geographic else ("x", "y")
-    third = next((name for name in ("z", "height") if name in value), None)
+    third = "z" if "z" in value else "height" if "height" in value else None
     keys = (*names, third) if third else names
     for name in keys:
         if name not in value:

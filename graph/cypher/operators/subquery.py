@@ -25,17 +25,21 @@ from rayft.graph.cypher.operators.base import (
     slices,
 )
 from rayft.graph.cypher.operators.scans import cross
+from rayft.graph.cypher.operators.writes.merge import row_keys
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
-from rayft.graph.cypher.operators.writes.statement_writer import consume
+from rayft.graph.cypher.operators.writes.statement_writer import consume, writer_of
 from rayft.graph.cypher.operators.writes.update import entity_reads
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.errors import GraphError
 from rayft.graph.values.references import boxed
 from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
-__all__ = ["ApplyOperator", "ApplyShape", "RowOrderOperator"]
+__all__ = ["ApplyOperator", "ApplyShape", "KeyShape", "RowOrderOperator"]
 
+# Fewer independent rows are faster in generated code, together with the dependent ones.
+_KEYS_MIN = 128  # drawn: 1..4
 # The maximum number of cached rows of an uncorrelated subquery. With more, it is run again.
 _HELD_ROWS_MAX = 65_536  # drawn: 0..16
 
@@ -68,6 +72,36 @@ class GuardShape:
 
 
 @dataclass(frozen=True, slots=True)
+class KeyShape:
+    """A compiled ``KeyedRows`` (``compiler/keyed_rows.py``)."""
+
+    key: Mapping[str, Compiled]
+    written: frozenset[str]
+    maps: tuple[Compiled, ...]
+    parameters: frozenset[str]
+
+    def first_rows(self, chunk: Chunk, execution: Execution) -> BoolArray | None:
+        """Mark the first row of each key, or return None if those may not run ahead of others."""
+        context = execution.context
+        # Under a constraint, a row may need a value that an earlier row of another key gives up.
+        _, guarded, _, _ = writer_of(execution).root.schema.guarded
+        if not self.written.isdisjoint(guarded) or context.may_hold_entities(self.parameters):
+            return None
+        fixed: dict[str, Compiled | None] = {**dict.fromkeys(guarded), **self.key}
+        try:
+            if not all(GuardShape(each, fixed).holds(chunk, execution) for each in self.maps):
+                return None
+            columns = {name: value.evaluate(chunk, context) for name, value in self.key.items()}
+        except GraphError:  # the subquery may never evaluate that value
+            return None
+        keys = row_keys(columns, chunk.length)
+        firsts = dict(zip(reversed(keys), reversed(range(chunk.length)), strict=True))
+        is_first = np.zeros(chunk.length, np.bool_)
+        is_first[[*firsts.values()]] = True
+        return is_first if len(firsts) >= _KEYS_MIN else None
+
+
+@dataclass(frozen=True, slots=True)
 class ApplyShape:
     """The compiled settings of ``plan.Apply``.
 
@@ -84,6 +118,7 @@ class ApplyShape:
     constant: bool
     guards: tuple[GuardShape, ...] = ()
     plain: frozenset[str] = frozenset()
+    keyed: KeyShape | None = None
 
 
 class ApplyOperator(Operator):
@@ -135,7 +170,24 @@ class ApplyOperator(Operator):
                 if is_judged and all(guard.holds(chunk, execution) for guard in shape.guards):
                     yield from self._in_order(execution, chunk)
                 else:
-                    yield from self.each.run(execution, chunk, self._rows)
+                    yield from self._dependent(execution, chunk)
+
+    def _dependent(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+        """Run rows that may notice each other's writes."""
+        keyed, writer = self.shape.keyed, writer_of(execution)
+        may_reorder = writer.run_piece is not None and not writer.is_restricted
+        if (
+            keyed is not None
+            and may_reorder
+            and chunk.length >= _KEYS_MIN
+            and entity_reads(chunk, frozenset(self.shape.imports)) == frozenset()
+            and (is_first := keyed.first_rows(chunk, execution)) is not None
+        ):
+            count = int(np.count_nonzero(is_first))
+            yield from self._rows(execution, chunk.take(is_first, count))
+            chunk = chunk.take(~is_first, chunk.length - count)
+        if chunk.length:
+            yield from self.each.run(execution, chunk, self._rows)
 
     def _in_order(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
         """Like ``_rows``, but the output keeps the order of the chunk's rows."""

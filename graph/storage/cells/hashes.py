@@ -160,8 +160,10 @@ class StoredCodes:
             if missing < len(found):
                 rows = [row for row, code in enumerate(found) if code is None]
                 texts = [texts[row] for row in rows]
-            for row, code in self._find_many(texts):
-                found[rows[row]] = code
+            wanted = list(dict.fromkeys(texts))
+            if codes := {wanted[place]: code for place, code in self._find_many(wanted)}:
+                for row, code in zip(rows, map(codes.get, texts), strict=True):
+                    found[row] = code
         return found
 
     def _find_many(self, texts: Sequence[str]) -> list[tuple[int, int | None]]:

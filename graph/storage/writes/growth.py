@@ -11,6 +11,9 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from neo4j.spatial import Point
+from neo4j.time import Date, DateTime, Duration, Time
+
 from rayft.graph.storage.base.nested_values import nested_bytes, top_keys_of
 from rayft.graph.storage.cells.chunked import CHUNK_IDS, pieces
 from rayft.graph.storage.cells.columns import OBJECT, STRING
@@ -80,6 +83,7 @@ _VECTOR_BYTES_PER_INDEX_BYTE = 32
 # The memory charged for building a large vector or full-text index. Its segments move to
 # files whenever they reach half of this (``stored/searches.py``), and it pauses if memory is short.
 _SEARCH_BUILD_BYTES = 64 * 2**20
+_OF_ONE_SIZE = (Date, DateTime, Duration, Point, Time)
 _SAMPLE_ROWS = 256
 
 
@@ -291,6 +295,8 @@ def _column_bytes(vector: Vector) -> int:
     elif vector.kind is Kind.STRING and all(sample):
         each = _CELL_BYTES + _HEAP_ENTRY_BYTES
         size = each * len(sample) + 2 * sum(map(str.__sizeof__, sample))
+    elif len(classes := set(map(type, sample))) == 1 and issubclass(classes.pop(), _OF_ONE_SIZE):
+        size = len(sample) * _values_bytes(sample[:1])
     else:  # rows may share a large value, which is measured once
         sizes = {key: _values_bytes([v]) for key, v in {id(v): v for v in sample}.items()}
         size = sum([sizes[id(value)] for value in sample])

@@ -9,6 +9,8 @@ import pytest
 from engine_support import Graph, plain
 
 from rayft.graph.cypher.codegen import NEVER, Policy
+from rayft.graph.cypher.operators import subquery
+from rayft.graph.cypher.operators.writes import update
 from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set import Counters
@@ -57,6 +59,12 @@ _JOBS = {
     },
     "newer wins": "CALL (x) { MERGE (n:N {id: x.a}) "
     "WITH n WHERE coalesce(n.version, -1) < x.i - x.b SET n += x.fields, n.version = x.i - x.b }",
+    "newer is found": "CALL (x) { MATCH (n:N {id: x.a % 6}) WHERE coalesce(n.size, 0) <= x.b "
+    "SET n += x.fields SET n.size = n.size + x.b }",
+    "map with the key": "CALL (x) { MERGE (g:Group {k: x.a}) WITH g WHERE coalesce(g.i, 0) < x.i "
+    "SET g += {k: x.b, i: x.i} }",
+    "map that may fail": "CALL (x) { MERGE (n:N {id: x.a}) WITH n WHERE x.b > coalesce(n.b, 0) "
+    "SET n += {b: 12 / x.b} }",
     "timeline": f"CALL (x) {{ {_LAST} WITH e, old WHERE old IS NOT NULL "
     "CREATE (old)-[:THEN]->(e) }",
     "returns deleted": f"CALL (x) {{ {_LAST} RETURN l }} RETURN x.i, type(l), startNode(l).id",
@@ -117,7 +125,9 @@ def _contents(graph):
 
 @pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.extended)])
 @pytest.mark.parametrize("job", _JOBS)
-def test_a_batch_writes_what_its_rows_write_one_by_one(job, seed):
+def test_a_batch_writes_what_its_rows_write_one_by_one(job, seed, monkeypatch):
+    monkeypatch.setattr(subquery, "_KEYS_MIN", 2)
+    monkeypatch.setattr(update, "_WAVE_ROWS_MIN", 5)
     rows = _rows(seed, 30 * seed)
     expected, counters, answers = _sent(job, rows, 1, in_pieces=False)
     for size in (13, len(rows) // 2):
@@ -140,6 +150,18 @@ def test_dependent_rows_do_not_each_scan_a_label_without_an_index():
     rows = [row | {"fields": {}} for row in _rows(4, 200)]
     graph.run(f"UNWIND $rows AS x {_JOBS['newer wins']}", rows=rows)
     assert len(graph.log[-1].steps) < 20 < 100 < graph.value("MATCH (n) RETURN max(n.version)")
+
+
+@pytest.mark.parametrize("item", ["n.mail = x.mail", "n += x"])
+def test_a_row_gets_the_unique_value_that_an_earlier_row_gave_up(item):
+    graph = Graph(*_SCHEMA, "CREATE CONSTRAINT FOR (n:N) REQUIRE n.mail IS UNIQUE")
+    graph.engine = _engine(True)
+    graph.run(
+        "UNWIND $rows AS x CALL (x) { MERGE (n:N {id: x.id}) "
+        f"WITH n WHERE n.mail IS NULL OR n.mail < x.mail SET {item} }}",
+        rows=[{"id": i, "mail": mail} for i in range(150) for mail in (-1, i)],
+    )
+    assert graph.value("MATCH (n:N) WHERE n.mail = n.id RETURN count(*)") == 150
 
 
 def test_a_later_piece_notices_an_entity_that_an_earlier_one_deleted():
