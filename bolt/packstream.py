@@ -73,7 +73,7 @@ _FLOATS_BYTES = 9 * _FLOATS
 _FLOAT_MARKERS = bytes((_FLOAT,)) * _FLOATS
 _read_floats = Struct(">" + _FLOATS * "xd").unpack_from
 # From this many items on, a list is read by ``row_lists.py``.
-_ROWS_MIN = 40
+_ROWS_MIN = 80
 
 
 class _UnpackState:
@@ -328,7 +328,7 @@ def _read_rows(
         if items is not None:
             items += values
         at, count = stop, count - len(values)
-        if len(values) < _ROWS_MIN:
+        if 2 * (reading.scanned - stop) > row_lists.WINDOW_BYTES:  # an item was left out early
             break
     return at, count
 

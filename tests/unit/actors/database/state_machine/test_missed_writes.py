@@ -7,7 +7,7 @@ from machines import Machines
 
 from rayft.actors.base import limits
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.rpc.requests import Commit
+from rayft.actors.database.rpc.requests import Commit, Run
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 
@@ -47,6 +47,7 @@ def _commit(machines, transaction, monkeypatch):
     monkeypatch.setattr(Root, "apply", counting)
     machines.submit(request := machines.request(Commit, transaction=transaction.id))
     machines.settle()
+    machines.settle()  # a long COMMIT that was overtaken needs further turns
     leader, follower = (server.database.view() for server in machines.servers.values())
     assert digest(leader) == digest(follower)
     assert list(leader.key_names.names) == list(follower.key_names.names)
@@ -88,7 +89,8 @@ def test_the_checks_at_the_end_of_a_batch_are_made(machines, monkeypatch, rest):
     "meanwhile", ["CREATE (:N {id: 100, name: 'c'})", "MATCH (h:Hub) DETACH DELETE h"]
 )
 def test_a_batch_that_was_overtaken_fails(machines, monkeypatch, meanwhile):
-    transaction, write = _begun(machines), machines.write(meanwhile)
+    transaction, other = _begun(machines), machines.begin()
+    machines.submit(machines.request(Run, meanwhile, transaction=other.id))
     machines.expire_locks()
-    assert machines.done(write) == [Status.DONE]
+    assert _commit(machines, other, monkeypatch)[0] is Status.DONE
     assert _commit(machines, transaction, monkeypatch)[0] is Status.FAILED
