@@ -160,6 +160,9 @@ def _property(mapped: MappedTable, name: str) -> _Property:
         kind = ("long" if source.is_whole else kind) + "[]" * source.is_array
     text = _CYPHER_TYPES.get(kind.removesuffix("[]"), "")
     text = f"LIST<{text} NOT NULL>" if text and kind.endswith("[]") else text
+    if source.is_array and text.startswith("LIST"):
+        # Any array may get a null or a second dimension. It is then text, or a nested list.
+        text = "" if table.allows_nested else f"STRING | {text}"
     # A value that the column's type cannot hold has stayed text, or is a nested list.
     has_misfits = dict in seen or (str in seen and text != "STRING")
     is_lenient = column.keeps_misfits and not source.is_array

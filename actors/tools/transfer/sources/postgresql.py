@@ -100,13 +100,20 @@ WHERE c.relkind IN ('r', 'p', 'v', 'm', 'f') AND n.nspname !~ '^(pg_|information
   AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped)
 ORDER BY 2, 3
 """  # noqa: S608
+# In a table without a primary key, the index of the replica identity takes its place.
 _KEYS: Final = """
 SELECT conrelid::int8, confrelid::int8, contype::text, convalidated,
   ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = conrelid AND attnum = ANY(conkey)
     ORDER BY array_position(conkey, attnum)) AS own,
   ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = confrelid AND attnum = ANY(confkey)
     ORDER BY array_position(confkey, attnum)) AS other
-FROM pg_constraint WHERE contype IN ('p', 'u') OR contype = 'f' AND conparentid = 0
+FROM (
+  SELECT conname, conrelid, confrelid, contype, convalidated, conkey, confkey FROM pg_constraint
+  WHERE contype IN ('p', 'u') OR contype = 'f' AND conparentid = 0
+  UNION ALL
+  SELECT '', indrelid, 0, 'p', true, (indkey::int2[])[0:indnkeyatts - 1], NULL FROM pg_index
+  WHERE indisreplident AND indisvalid
+    AND NOT EXISTS (SELECT FROM pg_constraint WHERE conrelid = indrelid AND contype = 'p')) AS keys
 ORDER BY conname
 """
 _INHERITANCE: Final = "SELECT inhrelid::int8, inhparent::int8 FROM pg_inherits ORDER BY 1, inhseqno"
