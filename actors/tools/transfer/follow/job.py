@@ -254,7 +254,7 @@ class FollowJob:
         # The guard is against a wrong source. What the same source has deleted is always deleted.
         options = self._options
         if stored.history == history:
-            options = replace(options, max_removed=1.0, drops_resolved_keys=True)
+            options = replace(options, max_removed=1.0, is_followed=True)
         with self._graph.writing(is_atomic=False):
             summary = refresh_plan(self._graph, plan, options, lambda rows: self._check_stop())
             digest = "" if summary.skipped else followed.digest

@@ -91,7 +91,7 @@ class RelationshipChanges:
         # For each link, the relationships of each stored node.
         present = {link: self._by_own_node(link, stored) for link in links.values()}
         self.deleted.update(*(ids for by_node in present.values() for ids in by_node.values()))
-        resolved = ResolvedKeys()
+        resolved = ResolvedKeys(is_followed=True)
         for batch in checked(changes.new.relationships()):
             own, own_end = own_nodes[batch.lines - 1], batch.own_end
             assert own_end is not None

@@ -51,7 +51,7 @@ class TableComparison:
 
     With ``skips_missing``, a relationship whose end node is missing is skipped instead of being an
     error. With ``keeps_nodes``, a node that is missing from the input only loses its label.
-    ``resolved_keys.py`` explains what ``drops_resolved_keys`` removes.
+    ``resolved_keys.py`` explains ``is_followed``.
     """
 
     def __init__(
@@ -62,13 +62,13 @@ class TableComparison:
         *,
         skips_missing: bool,
         keeps_nodes: bool,
-        drops_resolved_keys: bool,
+        is_followed: bool,
     ) -> None:
         self._database = database
         self._tables = tables
         self._progress = progress
         self._skips_missing = skips_missing
-        self._resolved = ResolvedKeys() if drops_resolved_keys else None
+        self._is_followed = is_followed
         self._existing = Existing(database)
         self._implied = {(t.mapping.labels[0], label) for t in tables for label in t.added_labels}
         self._nodes = Matcher(
@@ -158,21 +158,20 @@ class TableComparison:
         # For each relationship type, its pairs of (start label, end label). "" means any label.
         between: dict[str, set[tuple[str, ...]]] = defaultdict(set)
         for mapped in self._tables:
-            mapping = mapped.mapping
+            mapping, resolved = mapped.mapping, ResolvedKeys(is_followed=self._is_followed)
             types = [mapping.type] if mapping.type else []
             for batch in self._reported(with_ends(mapped.relationships(), table)):
                 if batch.matching is not Matching.REMOVE:
                     self._relationships.add(self._with_all_ends(batch))
                 if batch.own_end is not None:
-                    self._compare_foreign_keys(batch, batch.ends[batch.own_end])
+                    self._compare_foreign_keys(batch, batch.ends[batch.own_end], resolved)
                 types += chain(*batch.names) if mapping.type_column else ()
+            self._write_foreign_keys(resolved.removals(self._database))
             for name in types:
                 between[name].add(tuple(end.label for end in mapping.ends))
             for one in mapping.references:
                 for own in mapping.labels[:1] or self._nodes.changes:
                     between[one.type].add((one.label, own) if one.reverse else (own, one.label))
-        if self._resolved:
-            self._write_foreign_keys(self._resolved.removals(self._database))
         self._relationships.settle()
         for name, pairs in between.items():
             stored, changes = self._relationships.stored(name), self._relationships.changes[name]
@@ -200,17 +199,19 @@ class TableComparison:
             is_kept &= ids >= 0
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
-    def _compare_foreign_keys(self, batch: Batch, nodes: IntArray) -> None:
+    def _compare_foreign_keys(self, batch: Batch, nodes: IntArray, resolved: ResolvedKeys) -> None:
         self._write_foreign_keys(stored_foreign_keys(self._database, batch, nodes))
-        if self._resolved and batch.key_values and batch.single:
-            self._resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
+        if batch.key_values and batch.single:
+            resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
 
     def _linked_nodes(self, kind: str, own_end: int, label: str) -> IntArray:
         """The stored nodes at ``own_end`` of a relationship whose other end has ``label``."""
         if (kind, own_end, label) not in self._linked:
             ends = self._relationships.stored(kind).ends
-            is_meant = among(ends[1 - own_end], self._nodes.stored(label).ids)
-            self._linked[kind, own_end, label] = distinct(ends[own_end][is_meant])
+            nodes = ends[own_end]
+            if label and len(nodes):
+                nodes = nodes[among(ends[1 - own_end], self._nodes.stored(label).ids)]
+            self._linked[kind, own_end, label] = distinct(nodes)
         return self._linked[kind, own_end, label]
 
     def _write_foreign_keys(self, writes: Iterable[RefreshRows]) -> None:

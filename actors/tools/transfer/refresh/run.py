@@ -44,7 +44,7 @@ class RefreshOptions:
     skip_missing_nodes: bool = False  # skip a relationship with a missing node instead of failing
     keep_nodes: bool = False  # a node missing from the input only loses its label
     has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
-    drops_resolved_keys: bool = False  # see ``resolved_keys.py``
+    is_followed: bool = False  # whether a follower of the same source has filled the graph
 
     def validate(self) -> None:
         """Raise ``FileProblem`` for a value that is out of range."""
@@ -107,7 +107,7 @@ def refresh_tables(
             progress,
             skips_missing=options.skip_missing_nodes,
             keeps_nodes=options.keep_nodes,
-            drops_resolved_keys=options.drops_resolved_keys,
+            is_followed=options.is_followed,
         )
         return comparison.run(tracks_ids=tracks_ids)
 

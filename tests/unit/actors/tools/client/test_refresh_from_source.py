@@ -346,7 +346,23 @@ def test_a_foreign_key_without_its_node_stays_a_current_property(db: rayft.Datab
     files(players="id,team_id 4,1 5,55 6,44 7,2 8, 9,55")
     assert counts(db.refresh_files(".", **options).labels["Player"]) == (1, 3, 0, 2)
     found = rows(db, "MATCH (p:Player) RETURN p.id, p.team_id")
-    assert found == [[4, None], [5, 55], [6, 44], [7, 2], [8, None], [9, 55]]
+    assert found == [[4, None], [5, 55], [6, 44], [7, None], [8, None], [9, 55]]
+    files(teams="id,name 1,Red 2,Blue 3,Tan 44,Late")
+    assert counts(db.refresh_files(".", **options).labels["Player"]) == (0, 1, 0, 5)
+    found = rows(db, "MATCH (p:Player)-->(t) RETURN p.id, p.team_id, t.id")
+    assert found == [[4, None, 1], [6, None, 44], [7, None, 2]]
+
+
+def test_a_column_that_all_nodes_store_stays_when_it_gives_relationships(
+    db: rayft.Database,
+) -> None:
+    options: dict[str, Any] = {"reference": "players.team_id=Team", "skip_missing_nodes": True}
+    files(players="id,team_id 4,1 5,2")
+    db.import_files(".")
+    for teams in ("id,name 1,Red", "id,name 1,Red 2,Blue"):
+        files(teams=teams)
+        db.refresh_files(".", **options)
+    assert rows(db, "MATCH (p:Player)-->(t) RETURN p.team_id, t.id") == [[1, 1], [2, 2]]
 
 
 def test_the_blocks_of_a_dataset_keep_their_values() -> None:
