@@ -158,10 +158,10 @@ class Batch:
             cells = self.maps[row] if self.maps else {name: c[row] for name, c in columns.items()}
             yield {name: value for name, value in cells.items() if value is not None}
 
-    def write_set(self) -> WriteSet:
-        """The write set that creates the rows, with new nodes numbered from 0."""
+    def write_set(self, first: int = 0) -> WriteSet:
+        """The write set that creates the rows, with new entities numbered from ``first``."""
         if self.maps:
-            return self._by_rows()
+            return self._by_rows(first)
         filled = {name: v for name, v in self.properties.items() if _has_values(v)}
         order = np.argsort(self.kinds, kind="stable")
         bounds = np.searchsorted(self.kinds[order], np.arange(len(self.names) + 1)).tolist()
@@ -177,19 +177,21 @@ class Batch:
             if self.ends:
                 sources, targets = (ids[rows] for ids in self.ends)
                 ends = (sources, targets, columns)
-                operations.append(CreateRelationships(rows, names[0], *ends))
+                operations.append(CreateRelationships(first + rows, names[0], *ends))
             else:
-                operations.append(CreateNodes(rows, tuple(names), columns))
+                operations.append(CreateNodes(first + rows, tuple(names), columns))
         return WriteSet([*operations], allows_nested=True)  # the server checks nested values
 
-    def _by_rows(self) -> WriteSet:
+    def _by_rows(self, first: int) -> WriteSet:
         changes = WriteSet(allows_nested=True)
         for row, (kind, values) in enumerate(zip(self.kinds.tolist(), self.rows(), strict=True)):
             if self.ends:
                 source, target = (ids.item(row) for ids in self.ends)
-                changes.create_relationship(row, self.names[kind][0], source, target, values)
+                changes.create_relationship(
+                    first + row, self.names[kind][0], source, target, values
+                )
             else:
-                changes.create_node(row, tuple(self.names[kind]), values)
+                changes.create_node(first + row, tuple(self.names[kind]), values)
         return changes
 
 

@@ -22,6 +22,7 @@ from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.actors.tools.transfer.importer import BATCH_BYTES
 from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Handovers, RefreshRows
+from rayft.actors.tools.transfer.refresh.stored import joined_ids
 from rayft.actors.tools.transfer.tables.table import BLOCK_ROWS
 from rayft.actors.tools.transfer.unfinished import DELETE_NODES, DELETE_RELATIONSHIPS
 from rayft.graph.cypher.syntax.literals import quoted_name
@@ -52,12 +53,12 @@ class DifferenceWriter:
         knows_ids = True
         groups = self._difference.rows(of_nodes=True)
         self._update_all(groups, self._difference.node_handovers, DELETE_NODES)
-        for rows in groups:
-            for some, data in _batches(rows.added, partial(self._creations, rows)):
-                if answer := self._write(_MERGE, rows=data):
-                    self._created[rows.ids[some] - NEW] = answer[0][0] + np.arange(len(some))
-                else:
-                    knows_ids = False
+        provisional = joined_ids([rows.ids[rows.added] for rows in groups]) - NEW
+        for some, data in self._creations(groups):
+            if answer := self._write(_MERGE, rows=data):
+                self._created[provisional[some]] = answer[0][0] + np.arange(len(some))
+            else:
+                knows_ids = False
         for label, ids in self._difference.gained_labels.items():
             self._for_each(f"{_EACH_NODE} SET n:{quoted_name(label)}", ids)
         return knows_ids
@@ -67,9 +68,8 @@ class DifferenceWriter:
             self._update(replace(rows, ids=self._in_graph(rows.ids)), rows.changed)
         groups = self._difference.rows(of_nodes=False)
         self._update_all(groups, self._difference.relationship_handovers, DELETE_RELATIONSHIPS)
-        for rows in groups:
-            for _, data in _batches(rows.added, partial(self._creations, rows)):
-                self._write(_MERGE, rows=data)
+        for _, data in self._creations(groups):
+            self._write(_MERGE, rows=data)
 
     def remove(self) -> None:
         self._for_each(DELETE_RELATIONSHIPS, self._difference.removed_relationships)
@@ -103,10 +103,24 @@ class DifferenceWriter:
         for _, data in _batches(changed, partial(_updates, rows)):
             self._write(_MERGE, rows=data)
 
-    def _creations(self, rows: RefreshRows, some: IntArray) -> WriteSet:
+    def _creations(self, groups: list[RefreshRows]) -> Iterator[tuple[IntArray, bytes]]:
+        """Number the added rows of all groups, and batch them, so small groups share a write."""
+        added = [rows.added for rows in groups]
+        starts = np.cumsum([0, *map(len, added)])
+
+        def creations(numbers: IntArray) -> WriteSet:
+            changes, cuts = WriteSet(allows_nested=True), np.searchsorted(numbers, starts)
+            for group in np.flatnonzero(np.diff(cuts)).tolist():
+                some = added[group][numbers[cuts[group] : cuts[group + 1]] - starts[group]]
+                changes.extend(self._batch(groups[group], some).write_set(cuts.item(group)))
+            return changes
+
+        return _batches(np.arange(starts[-1]), creations)
+
+    def _batch(self, rows: RefreshRows, some: IntArray) -> Batch:
         ends = [self._in_graph(ids[some]) for ids in rows.ends]
         properties = {name: vector.take(some) for name, vector in rows.properties.items()}
-        return Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends).write_set()
+        return Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends)
 
     def _in_graph(self, nodes: IntArray) -> IntArray:
         """Replace the provisional ids of new nodes with their ids in the graph."""
@@ -123,15 +137,21 @@ class DifferenceWriter:
 
 
 def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:
-    """Find the connected components of a list of id pairs. Returns (ids, component of each id)."""
-    if not pairs:
-        return np.arange(0), np.arange(0)
-    from scipy.sparse import coo_array, csgraph
+    """Find the connected components of a list of id pairs. Returns (ids, component of each id).
 
-    ids, places = np.unique(np.ravel(pairs), return_inverse=True)
-    ends = places.astype(np.int32).reshape(-1, 2).T
-    links = coo_array((np.ones(len(pairs)), tuple(ends)), shape=(len(ids), len(ids)))
-    return ids, csgraph.connected_components(links, directed=False)[1]
+    This is union-find with path halving. Loading SciPy for it would hold up a follower's stream.
+    """
+    parents = {entity: entity for pair in pairs for entity in pair}
+
+    def root(entity: int) -> int:
+        while parents[entity] != entity:
+            parents[entity] = parents[parents[entity]]
+            entity = parents[entity]
+        return entity
+
+    for first, second in pairs:
+        parents[root(second)] = root(first)
+    return np.fromiter(parents, np.int64), np.fromiter(map(root, parents), np.int64)
 
 
 def _updates(rows: RefreshRows, some: IntArray) -> WriteSet:
