@@ -37,6 +37,7 @@ MATCH (h) WHERE h.delta IS NOT NULL WITH count(*) AS rows, sum(h.delta) AS delta
 MATCH (a) WHERE a.abalance IS NOT NULL RETURN rows, deltas, sum(a.abalance)"""
 MARKER = "MATCH (m:Marker {id: 1}) RETURN m.number"
 MARKER_SECONDS = 0.2
+POLL_SECONDS = 0.05  # adds to the measured lag, but more reads would be a load of their own
 
 
 def processor_seconds(processes: Sequence[int]) -> float:
@@ -64,7 +65,7 @@ def watch(
             memory.append(follower.memory_info().rss >> 20)
         arrived = db.query(MARKER).single()[0]
         lags += [time.monotonic() - moment for moment in committed[len(lags) : arrived]]
-        time.sleep(0.02)
+        time.sleep(POLL_SECONDS)
     return lags, memory
 
 

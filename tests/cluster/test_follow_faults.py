@@ -17,6 +17,7 @@ pytestmark = pytest.mark.cluster
 
 SHORT = ["follower", "leader", "postgresql"]
 ALL = [*SHORT, "second follower", "column", "slot"]
+BEGUN = "following|waiting"
 
 
 @contextmanager
@@ -25,7 +26,7 @@ def totals_seen(db):
     totals, has_ended = set(), threading.Event()
 
     def read():
-        while not has_ended.wait(0.01):
+        while not has_ended.wait(0.03):
             with suppress(rayft.RayftError):
                 totals.add(db.query(TOTAL).single()[0])
 
@@ -79,6 +80,8 @@ class Scene:
         elif fault == "leader":
             self._cluster.kill(self._cluster.wait_until_whole())
         elif fault == "postgresql":
+            for follower in self.followers:  # one that cannot connect at its start gives up
+                follower.wait_for(BEGUN)
             self.sql.close()
             self._server.crash()
             self.sql = self._psycopg.connect(self._server.address, autocommit=True)
@@ -133,7 +136,7 @@ def test_the_graph_equals_a_fresh_import_after_kills(cluster, seed, faults):
         if faults == SHORT:  # none of these faults needs a refresh, which would hide a mistake
             assert not any("refreshing" in one.output for one in scene.followers)
         for follower in scene.followers:
-            follower.wait_for("following|waiting")
+            follower.wait_for(BEGUN)
             assert follower.stop(signal.SIGTERM) == 0, follower.output
         assert scene.run("--unfollow").wait(120) == 0
         assert not scene.sql.execute("TABLE pg_replication_slots").fetchall()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future, wait
 from contextlib import contextmanager
 from functools import partial
 from typing import Any, Final
@@ -26,6 +27,8 @@ from rayft.actors.tools.transfer.sources.external import ExternalSources
 __all__ = ["check_follow_flags", "follow", "follow_options"]
 
 _STATUS_SECONDS: Final = 10.0
+# A job that waits for a lost server is abandoned after this time, which is as safe as a kill.
+_STOP_SECONDS_MAX: Final = 8.0
 _OTHER_JOBS: Final = (
     "append",
     "check_only",
@@ -106,35 +109,47 @@ def follow(
     )
     report = partial(click.echo, err=True)
     job = FollowJob(cluster, address, slot, make_plan, guards, report)
-    with _status_lines(job), _terminated_as_interrupted():
+    with _terminated_as_interrupted():
+        _run_until_interrupted(job)
+    report("Stopped. Run the same command to continue.")
+
+
+def _run_until_interrupted(job: FollowJob) -> None:
+    """Run the job in a thread, which no signal interrupts. Raises what the job raises.
+
+    A ``KeyboardInterrupt`` within the graph's driver breaks its connection. The driver's rollback
+    then raises a connection error in its place, after which the job would reconnect.
+    """
+    outcome: Future[None] = Future()
+
+    def run() -> None:
         try:
             job.run()
-        except KeyboardInterrupt:
-            report("Stopped. Run the same command to continue.")
+            outcome.set_result(None)
+        except BaseException as error:
+            outcome.set_exception(error)
 
-
-@contextmanager
-def _status_lines(job: FollowJob) -> Iterator[None]:
-    """Print the job's status at intervals, unless it is idle."""
-    has_ended = threading.Event()
-
-    def watch() -> None:
-        job.progress.has_begun.wait()
-        shown = None
-        while not has_ended.is_set():
-            status = job.progress.status()
-            if (status.state, status.transactions) != shown or status.lag_seconds > _STATUS_SECONDS:
-                if status.state not in ("stopped", "waiting"):
-                    click.echo(str(status))
-                shown = status.state, status.transactions
-            has_ended.wait(_STATUS_SECONDS)
-
-    thread = threading.Thread(target=watch, name="rayft-follow-status", daemon=True)
-    thread.start()
     try:
-        yield
-    finally:
-        has_ended.set()
+        threading.Thread(target=run, name="rayft-follow", daemon=True).start()
+        _print_status(job, outcome)
+        outcome.result()
+    except KeyboardInterrupt:
+        job.stop()
+        if wait([outcome], _STOP_SECONDS_MAX).not_done:
+            job.progress.report(job.slot_warning())
+
+
+def _print_status(job: FollowJob, outcome: Future[None]) -> None:
+    """Print the job's status at intervals until it ends, unless it is idle."""
+    job.progress.has_begun.wait()
+    shown = None
+    while not outcome.done():
+        status = job.progress.status()
+        if (status.state, status.transactions) != shown or status.lag_seconds > _STATUS_SECONDS:
+            if status.state not in ("stopped", "waiting"):
+                click.echo(str(status))
+            shown = status.state, status.transactions
+        wait([outcome], _STATUS_SECONDS)
 
 
 @contextmanager

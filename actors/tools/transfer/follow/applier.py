@@ -24,7 +24,7 @@ from rayft.actors.tools.transfer.follow.relationship_changes import (
 from rayft.actors.tools.transfer.follow.source_tables import Member, SourceColumn
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.refresh.difference import Difference, Handovers, RefreshRows
-from rayft.actors.tools.transfer.refresh.writer import DifferenceWriter
+from rayft.actors.tools.transfer.refresh.stored import check_readable
 from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["TRANSACTION_ROWS_MAX", "Applier"]
@@ -37,7 +37,7 @@ _ALL_RELATIONSHIPS: Final = "MATCH ()-[r:{}]->() RETURN count(r)"
 
 
 class Applier:
-    """Applies changes of mapped tables. Each table comes with the members that store its rows.
+    """Maps the changes of tables. Each table comes with the members that store its rows.
 
     ``RelationshipChanges`` explains ``missing``.
     """
@@ -57,6 +57,14 @@ class Applier:
         labels = (mapped.mapping.labels[0] for mapped, _ in self._tables if mapped.mapping.labels)
         return [*(f"(:{label})" for label in labels), *map(str, self._links)]
 
+    def check_privileges(self, graph: ImportTarget) -> None:
+        """Raise ``FileProblem`` if a mapped property is hidden, and so would seem to be null."""
+        for mapped, _ in self._tables:
+            mapping = mapped.mapping
+            keys = [mapping.column(one).name for one in mapping.own_columns(mapped.table.header)]
+            name = mapping.type if mapping.ends else mapping.labels[0]
+            check_readable(graph, name, keys, of_nodes=not mapping.ends)
+
     def find_missing_nodes(self, graph: ImportTarget) -> None:
         """Note the keys that the tables' rows refer to in vain. The rows must still be readable."""
         assert self.missing is not None
@@ -69,8 +77,8 @@ class Applier:
     def new_changes(self) -> NetChanges:
         return NetChanges({oid: member.identity for oid, member in self.members.items()})
 
-    def apply(self, graph: ImportTarget, source: Any, changes: NetChanges) -> None:
-        """Write changes to the graph. Raises ``RefreshNeeded`` before the first write."""
+    def difference(self, graph: ImportTarget, source: Any, changes: NetChanges) -> Difference:
+        """Find the writes that the changes need, without writing. Raises ``RefreshNeeded``."""
         found = [rows for one in self._followed if (rows := one.changed_rows(source, changes))]
         of_nodes = [rows for rows in found if not rows.table.mapping.ends]
         nodes = NodeChanges(graph)
@@ -91,9 +99,7 @@ class Applier:
         difference.relationship_handovers = _handovers(
             relationships.deleted, difference.rows(of_nodes=False)
         )
-        writer = DifferenceWriter(graph, difference)
-        writer.write_nodes()
-        writer.write_relationships()
+        return difference
 
     def _truncate(
         self,

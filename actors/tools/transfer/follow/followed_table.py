@@ -23,7 +23,6 @@ from rayft.actors.tools.transfer.follow.pgoutput import Row
 from rayft.actors.tools.transfer.follow.source_tables import Member
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
-from rayft.actors.tools.transfer.sources.spool import Spool
 from rayft.actors.tools.transfer.sources.sql_tables import SqlTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -84,7 +83,13 @@ class FollowedTable:
         ]
         self._sent = [column.name for column in sent]
         values = [f"(r ->> {n})::{c.cast} AS {_quoted(c.name)}" for n, c in enumerate(sent)]
-        computed = [f"{c.expression} AS {_quoted(c.name)}" for c in self._generated]
+        # An expression may fail for a row that lacks its inputs, so flags follow the row's values.
+        # No table has a column of its own named ctid.
+        values.append("r AS ctid")
+        computed = [
+            f"CASE WHEN (ctid -> {n})::bool THEN {c.expression} END AS {_quoted(c.name)}"
+            for n, c in enumerate(self._generated, len(sent))
+        ]
         cells = ", ".join(column.sql for column in self._table.selected)
         rows = f"SELECT {', '.join(['*', *computed])} FROM (SELECT {', '.join(values)}"  # noqa: S608
         start = f"SELECT {cells} FROM ({rows}".replace("%", "%%")  # noqa: S608
@@ -110,7 +115,9 @@ class FollowedTable:
 
     def _selected(self, connection: Any, rows: list[Row]) -> Any:
         """Return the Arrow table that a refresh would read for these rows."""
-        text = msgspec.json.encode([[*map(row.get, self._sent)] for row in rows]).decode()
+        inputs = [set(column.inputs) for column in self._generated]
+        sent = [[*map(row.get, self._sent), *(row.keys() >= one for one in inputs)] for row in rows]
+        text = msgspec.json.encode(sent).decode()
         found = connection.execute(self._query, [text], binary=True).fetchall()
         arrow = needed("pyarrow")
         columns = [arrow.array(cells) for cells in zip(*found, strict=True)]
@@ -118,7 +125,7 @@ class FollowedTable:
         return arrow.Table.from_arrays(columns, self._table.header)
 
     def _with_rows(self, rows: Any) -> MappedTable:
-        return self.mapped.with_table(self._table.with_rows([rows], _MemorySpool()))
+        return self.mapped.with_table(self._table.with_rows(rows))
 
     def _omitted(self, changes: list[NetChange]) -> dict[str, BoolArray]:
         masks: dict[str, BoolArray] = {}
@@ -149,20 +156,6 @@ class FollowedTable:
             f"an update of {self._table.name} did not send the large value of {name}, which is "
             f"needed. To avoid such refreshes, run: {self.members[0].full_identity_sql}"
         )
-
-
-class _MemorySpool(Spool):
-    """Keeps the few rows of a batch in memory."""
-
-    def __init__(self) -> None:
-        self._tables: list[Any] = []
-
-    def append(self, table: Any) -> range:
-        self._tables.append(table)
-        return range(len(self._tables) - 1, len(self._tables))
-
-    def read(self, place: range) -> Any:
-        return self._tables[place.start]
 
 
 def mapping_problems(tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> Iterator[str]:

@@ -111,10 +111,10 @@ class FollowJob:
                 raise
         finally:
             if self._has_slot:
-                self.progress.report(self._slot_warning())
+                self.progress.report(self.slot_warning())
             self.progress.enter("stopped")
 
-    def _slot_warning(self) -> str:
+    def slot_warning(self) -> str:
         return (
             "warning: while no follower runs, the source keeps its log for the slot "
             f"{self._slot}, and its disk may fill up. To stop following for good, run: rayft "
@@ -127,8 +127,9 @@ class FollowJob:
             stored = self._graph.claim()
             position = self._resume(source, stored) or self._refresh(source, stored)
             assert self._followed is not None
+            self._followed.applier.check_privileges(self._graph)
             stream = ChangeStream(source, self._graph, self._followed, self.progress, position)
-            self.progress.report_once([self._slot_warning()])
+            self.progress.report_once([self.slot_warning()])
             self.progress.enter("following")
             while not self._is_stopping.is_set():
                 stream.step()
@@ -246,7 +247,8 @@ class FollowJob:
         plan = self._read(source, snapshot, is_first=not stored.history)
         source.release_snapshot()
         history, _ = source.identify()
-        self.progress.report_once([line for table in plan.tables for line in describe(table)])
+        if not stored.history:  # later samples of the rows would only pile up in a service's log
+            self.progress.report_once([line for table in plan.tables for line in describe(table)])
         self.progress.report_once([f"note: {note}" for note in plan.notes])
         followed = self._keep(snapshot, plan)
         owned = followed.applier.patterns()

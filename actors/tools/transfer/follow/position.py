@@ -28,8 +28,9 @@ _CLAIM: Final = f"""
 MERGE {_NODE} SET p.token = $token, p.position = coalesce(p.position, 0)
 RETURN p.position, coalesce(p.digest, ''), coalesce(p.history, '')
 """
-_FENCE: Final = f"MATCH {_NODE} WHERE p.token = $token SET p += $values RETURN count(p)"
-_HOLDS: Final = f"MATCH {_NODE} WHERE p.token = $token RETURN count(p)"
+# There may be several such nodes, because a user who may not see the node has made another one.
+_FENCE: Final = f"MATCH {_NODE} WHERE p.token = $token SET p += $values RETURN count(p) > 0"
+_HOLDS: Final = f"MATCH {_NODE} WHERE p.token = $token RETURN count(p) > 0"
 _FORGET: Final = f"MATCH {_NODE} DELETE p"
 _ALL: Final = "MATCH (p:RayftImport {phase: 4}) RETURN p.import, p.position, p.owns"
 _PASSING: Final = (codes.COMMIT_OUTCOME_UNKNOWN, codes.TRANSACTION_TIMED_OUT)
@@ -66,13 +67,14 @@ class FencedGraph:
     """The graph, for a follower. A failure that may pass is raised as ``Interrupted``.
 
     ``run`` takes a statement with an idempotency key for a write, which needs a ``writing`` block.
-    Other statements run by themselves, and do not see that block's uncommitted writes.
+    Other statements do not see that block's uncommitted writes.
     """
 
     def __init__(self, target: FollowTarget, slot: str, check_stop: Callable[[], None]) -> None:
         self._target = target
+        self._reader: ImportTarget = target
         self._slot = slot
-        self._check_stop = check_stop
+        self.check_stop = check_stop
         self._token = ""
         self._stack = ExitStack()
         self._transaction: ImportTarget | None = None
@@ -82,11 +84,17 @@ class FencedGraph:
     def claim(self) -> StoredPosition:
         """Shut out all earlier followers of the slot, and return the position that they left."""
         self._token = uuid4().hex
-        return StoredPosition(*self.run(_CLAIM, {"slot": self._slot, "token": self._token})[0])
+        stored = StoredPosition(*self.run(_CLAIM, {"slot": self._slot, "token": self._token})[0])
+        if stored_positions(self).get(self._slot) is None:
+            raise FileProblem(
+                "this user may not read the node that has the follower's position. Give one of its "
+                "roles the privilege: GRANT MATCH {*} ON GRAPH ... NODES RayftImport TO ..."
+            )
+        return stored
 
     def check_claim(self) -> None:
         """Raise ``Interrupted`` if the next write would be shut out."""
-        if self.run(_HOLDS, {"slot": self._slot, "token": self._token}) != [[1]]:
+        if self.run(_HOLDS, {"slot": self._slot, "token": self._token}) != [[True]]:
             raise Interrupted(_REPLACED)
 
     def refuse_rivals(self, owned: Sequence[str]) -> None:
@@ -100,10 +108,10 @@ class FencedGraph:
                 )
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
-        self._check_stop()
+        self.check_stop()
         with _passing_failures():
             if not name:
-                return self._target.run(text, parameters)
+                return self._reader.run(text, parameters)
             if self._bytes > _REFRESH_BYTES_MAX and not self._is_atomic:
                 self._transaction, self._bytes = None, 0
                 self._stack.close()
@@ -115,6 +123,18 @@ class FencedGraph:
 
     def transact(self, name: str, work: Callable[[Any], None]) -> None:
         self._target.transact(name, work)
+
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        """Put a block's reads into one transaction, so the leader confirms its role only once.
+
+        That is not the transaction of the writes, where they could conflict with other writers.
+        """
+        try:
+            with _passing_failures(), self._target.transaction() as self._reader:
+                yield
+        finally:
+            self._reader = self._target
 
     @contextmanager
     def writing(self, *, is_atomic: bool = True) -> Iterator[None]:
@@ -133,7 +153,7 @@ class FencedGraph:
             self._transaction = self._stack.enter_context(self._target.transaction())
         values = {**values, "token": uuid4().hex}
         parameters = {"slot": self._slot, "token": self._token, "values": values}
-        if self._transaction.run(_FENCE, parameters) != [[1]]:
+        if self._transaction.run(_FENCE, parameters) != [[True]]:
             raise Interrupted(_REPLACED)
         self._token = values["token"]
         return self._transaction

@@ -177,6 +177,7 @@ class Replication:
         result = self._sender.pgconn.exec_(command.encode())
         if result.status != _driver().pq.ExecStatus.COPY_BOTH:
             raise self._failure(result)
+        self.sql.prepare_threshold = 1  # each batch repeats the same few queries
         self._heard_at = time.monotonic()
         self.confirm(position)
 

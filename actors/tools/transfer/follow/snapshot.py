@@ -7,12 +7,13 @@ tables are chosen, and before their rows are read.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Sequence
-from typing import Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
 
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.follow.followed_table import mapping_problems
+from rayft.actors.tools.transfer.follow.position import FencedGraph
 from rayft.actors.tools.transfer.follow.publication import (
     drop_publication,
     publish,
@@ -24,6 +25,7 @@ from rayft.actors.tools.transfer.follow.source_tables import (
     catalog_version,
     read_members,
     replication_problems,
+    used_types,
 )
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.plan import ImportPlan
@@ -75,6 +77,11 @@ class _SnapshotConnection(PostgresConnection):
     def begin_snapshot(self, relations: Sequence[Relation], exported: str = "") -> None:
         super().begin_snapshot(relations, self._snapshot.prepare(relations))
 
+    def stream(self, query: str) -> Iterator[Any]:
+        for piece in super().stream(query):
+            self._snapshot.check_stop()
+            yield piece
+
     def rows_of(self, relation: Relation) -> str:
         return super().rows_of(relation) + " LIMIT 0" * (not self._snapshot.reads_rows(relation))
 
@@ -86,12 +93,14 @@ class SourceSnapshot(ExternalSources):
     the slot's ``position``. Otherwise the source is not changed, and the tables are empty.
     """
 
-    def __init__(self, source: Replication, graph: ImportTarget, *, creates_slot: bool) -> None:
+    def __init__(self, source: Replication, graph: FencedGraph, *, creates_slot: bool) -> None:
         super().__init__(SourceLogin(), graph)
         self._source = source
+        self.check_stop = graph.check_stop
         self._creates_slot = creates_slot
         self._request: TableRequest | None = None
         self._members: dict[int, list[Member]] = {}  # those with rows, by their followed table
+        self._types: list[int] = []
         self._version = ""
         self._notes: list[str] = []
         self.position = 0
@@ -146,7 +155,8 @@ class SourceSnapshot(ExternalSources):
             raise _unfit(problems)
         if self._creates_slot:
             publish(sql, slot, fit)
-        self._version = catalog_version(sql, list(self._members), slot)
+        self._types = used_types(sql, list(self._members))
+        self._version = catalog_version(sql, list(self._members), self._types, slot)
         if not self._creates_slot:
             return ""
         self.position, exported = self._source.create_slot()
@@ -154,8 +164,8 @@ class SourceSnapshot(ExternalSources):
 
     def watch(self) -> Callable[[Replication], bool]:
         """Return a function that says whether the tables' definitions have changed since."""
-        tables, version = list(self._members), self._version
-        return lambda source: catalog_version(source.sql, tables, source.slot) != version
+        tables, types, version = list(self._members), self._types, self._version
+        return lambda source: catalog_version(source.sql, tables, types, source.slot) != version
 
     def followed(self, plan: ImportPlan) -> list[tuple[MappedTable, Sequence[Member]]]:
         """Pair a plan's tables with their members. Raises ``FileProblem`` if they are unfit."""

@@ -12,7 +12,14 @@ from typing import Any, Final
 
 import msgspec
 
-__all__ = ["Member", "SourceColumn", "catalog_version", "read_members", "replication_problems"]
+__all__ = [
+    "Member",
+    "SourceColumn",
+    "catalog_version",
+    "read_members",
+    "replication_problems",
+    "used_types",
+]
 
 _TREE: Final = """
 WITH RECURSIVE tree (oid, root) AS (
@@ -51,6 +58,16 @@ SELECT json_build_object(
 FROM tree JOIN pg_class c USING (oid) JOIN pg_namespace n ON n.oid = relnamespace
 ORDER BY root, c.oid
 """  # noqa: S608
+# A table depends on its columns' types, and a domain, array or range on the type within it.
+_TYPES: Final = """
+WITH RECURSIVE used (oid, relation) AS (
+  SELECT 0::oid, unnest(%s::oid[])
+  UNION SELECT t.oid, typrelid FROM used
+    JOIN pg_depend ON (classid, objid) IN (
+      ('pg_type'::regclass, used.oid), ('pg_class'::regclass, relation))
+    JOIN pg_type t ON refclassid = 'pg_type'::regclass AND t.oid = refobjid)
+SELECT oid::int8 FROM used WHERE oid <> 0
+"""
 # The xmin of a column's row changes with every ALTER of that column, also with one that rewrites
 # the values and keeps the type. Such a rewrite does not appear in the stream.
 _VERSION: Final = f"""{_TREE}
@@ -62,7 +79,7 @@ SELECT encode(sha256(convert_to(concat(
         WHERE indrelid = c.oid AND (indisprimary OR indisreplident) ORDER BY 1),
       ARRAY(SELECT oid FROM pg_publication_rel WHERE prrelid = c.oid AND prpubid = p.oid))
     ORDER BY c.oid) FROM tree JOIN pg_class c USING (oid)),
-  (SELECT array_agg(enumlabel ORDER BY oid) FROM pg_enum),
+  (SELECT array_agg(enumlabel ORDER BY oid) FROM pg_enum WHERE enumtypid = ANY(%(types)s::oid[])),
   p.oid, p.pubinsert, p.pubupdate, p.pubdelete, p.pubtruncate, p.pubviaroot), 'UTF8')), 'hex')
 FROM (SELECT) AS one LEFT JOIN pg_publication p ON pubname = %(publication)s
 """  # noqa: S608
@@ -112,9 +129,16 @@ def read_members(connection: Any, tables: Sequence[int]) -> list[Member]:
     return [msgspec.json.decode(text, type=Member) for (text,) in rows]
 
 
-def catalog_version(connection: Any, tables: Sequence[int], publication: str) -> str:
+def used_types(connection: Any, tables: Sequence[int]) -> list[int]:
+    """The OIDs of the user-defined types that occur in the tables' columns, at any depth."""
+    return [oid for (oid,) in connection.execute(_TYPES, [list(tables)])]
+
+
+def catalog_version(
+    connection: Any, tables: Sequence[int], types: Sequence[int], publication: str
+) -> str:
     """A digest that changes if the tables change in a way that the stream would not show."""
-    parameters = {"tables": list(tables), "publication": publication}
+    parameters = {"tables": list(tables), "types": list(types), "publication": publication}
     return str(connection.execute(_VERSION, parameters).fetchone()[0])
 
 

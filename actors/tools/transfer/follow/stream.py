@@ -18,6 +18,8 @@ from rayft.actors.tools.transfer.follow.position import FencedGraph
 from rayft.actors.tools.transfer.follow.progress import FollowProgress
 from rayft.actors.tools.transfer.follow.replication import Replication, source_errors
 from rayft.actors.tools.transfer.follow.transactions import TransactionBatch, TransactionGatherer
+from rayft.actors.tools.transfer.refresh.difference import Difference
+from rayft.actors.tools.transfer.refresh.writer import DifferenceWriter
 from rayft.graph.errors import ErrorText, GraphError
 
 __all__ = ["ChangeStream", "FollowedPlan"]
@@ -107,12 +109,17 @@ class ChangeStream:
         has_changed = self._has_changed()
         values: dict[str, Any] = {"position": 0 if has_changed else batch.position}
         try:
-            with source_errors(self._source.address), graph.writing():
-                if batch.transactions:
-                    applier.apply(graph, self._source.sql, batch.changes)
-                if applier.missing:  # only a refresh can find the missing nodes again
-                    values["digest"] = ""
+            difference = Difference()
+            if batch.transactions:
+                with source_errors(self._source.address), graph.reading():
+                    difference = applier.difference(graph, self._source.sql, batch.changes)
+            if applier.missing:  # only a refresh can find the missing nodes again
+                values["digest"] = ""
+            with graph.writing():
                 graph.store(**values)
+                writer = DifferenceWriter(graph, difference)
+                writer.write_nodes()
+                writer.write_relationships()
         except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
             reason = ErrorText.from_error(error).reason.partition("\n")[0].rstrip(".")
             raise RefreshNeeded(f"a transaction was refused: {reason}") from None

@@ -95,21 +95,22 @@ class SpooledTable(Table):
             CellReader(kind, nested, partial(_add_note, self.notes, set(), column))
             for column, kind in types.items()
         ]
-        self._fill(pieces, spool)
-
-    def _fill(self, pieces: Iterable[Any], spool: Spool) -> None:
         self._spool = spool
         self._places: list[range] = []
         self._is_converted = False
-        self.row_count = 0
+        self._held: list[TableBlock] = []  # the rows of ``with_rows``, in place of the spool's
         for block in self._in_blocks(pieces):
             self._places.append(spool.append(self._packed(block)))
             self.row_count += len(block)
 
-    def with_rows(self, pieces: Iterable[Any], spool: Spool) -> Self:
-        """Return a table with the same columns and notes, whose rows are those of ``pieces``."""
+    def with_rows(self, rows: Any) -> Self:
+        """Return a table with the same columns and notes, and the rows of a small Arrow table.
+
+        They are converted at once, as ``read_as`` says, and stay in memory.
+        """
         table = copy(self)
-        table._fill(pieces, spool)
+        table._places, table.row_count = [], len(rows)
+        table._held = [self._converted(self._packed(rows), 0)] if len(rows) else []
         return table
 
     def value_types(self, column: str) -> set[type]:
@@ -146,17 +147,21 @@ class SpooledTable(Table):
         return [reader.cells(column, "string") for reader, column in pairs]
 
     def blocks(self) -> Iterator[TableBlock]:
+        yield from self._held
         done = 0
-        for place in self._places:
-            table, columns = self._spool.read(place), []
-            for name, reader in zip(self.header, self._readers, strict=True):
-                try:
-                    columns.append(reader.cells(table[name], self.read_as.get(name, "")))
-                except (GraphError, ValueError, OverflowError) as error:
-                    raise FileProblem(f"{self.origin}: column {name!r}: {error}") from None
-            yield TableBlock(np.arange(done + 1, done + len(table) + 1), columns)
+        for table in map(self._spool.read, self._places):
+            yield self._converted(table, done)
             done += len(table)
         self._is_converted = True
+
+    def _converted(self, table: Any, rows_before: int) -> TableBlock:
+        columns = []
+        for name, reader in zip(self.header, self._readers, strict=True):
+            try:
+                columns.append(reader.cells(table[name], self.read_as.get(name, "")))
+            except (GraphError, ValueError, OverflowError) as error:
+                raise FileProblem(f"{self.origin}: column {name!r}: {error}") from None
+        return TableBlock(rows_before + np.arange(1, len(table) + 1), columns)
 
 
 def _add_note(notes: list[str], known: set[str], column: str, change: str, example: str) -> None:

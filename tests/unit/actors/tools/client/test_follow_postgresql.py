@@ -2,15 +2,21 @@
 
 import logging
 import re
+import signal
+import threading
 import time
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from bolt_cluster import BoltCluster
+from neo4j.exceptions import ServiceUnavailable
 
 import rayft
 from rayft.actors.cli.transfer.import_command import import_files
-from rayft.actors.tools.transfer.follow import applier, job, stream
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.tools.transfer.follow import applier, job, position, stream
 from tests import sql_servers
 from tests.follow_workload import Workload, dump, fresh_import
 
@@ -125,6 +131,10 @@ CREATE TABLE second PARTITION OF events FOR VALUES IN (2);
 ALTER TABLE first REPLICA IDENTITY FULL; ALTER TABLE second REPLICA IDENTITY FULL;
 INSERT INTO events VALUES (1, 'a'), (2, 'b')
 """
+MOODS = """
+CREATE TYPE mood AS ENUM ('glad'); CREATE TYPE day AS (mood mood); CREATE DOMAIN days AS day[];
+ALTER TABLE customers ADD diary days DEFAULT '{(glad)}'
+"""
 WORDS = "ALTER TABLE customers ADD letters int GENERATED ALWAYS AS (length(name || bio)) STORED"
 
 
@@ -135,6 +145,7 @@ WORDS = "ALTER TABLE customers ADD letters int GENERATED ALWAYS AS (length(name 
         ("", "ALTER TABLE customers ALTER name TYPE text USING upper(name)", "definition"),
         ("", "INSERT INTO customers SELECT generate_series(10, 70)", "more than 50 rows"),
         ("", f"DROP PUBLICATION {SLOT}; UPDATE orders SET buyer = 1", "publication|definition"),
+        (MOODS, "ALTER TYPE mood RENAME VALUE 'glad' TO 'happy'", "definition"),
         (SWAP, "UPDATE customers SET id = -id; UPDATE customers SET id = 3 + id", "former key"),
         (PARTS, "TRUNCATE first", "a part of events"),
         (PARTS, "ALTER TABLE events DETACH PARTITION first; DROP TABLE first", "definition"),
@@ -152,6 +163,68 @@ def test_a_refresh_does_what_the_stream_cannot(
         follower.catch_up()
         assert dump(db) == fresh_import(source.address)
     assert re.search(f"refreshing: .*({reason})", caplog.text)
+
+
+def test_awkward_declarations_need_no_refresh_in_a_closed_schema(db, source):
+    source.run(
+        """CREATE DOMAIN "Name" AS text NOT NULL;
+        CREATE TABLE "Film List" (id int PRIMARY KEY, title "Name", tags text[], "50% `off`" int,
+            loud "Name" GENERATED ALWAYS AS (upper(title)) STORED);
+        CREATE TABLE settings (scope text NOT NULL, word text NOT NULL, value text);
+        CREATE UNIQUE INDEX words ON settings (scope, word) INCLUDE (value);
+        ALTER TABLE settings REPLICA IDENTITY USING INDEX words;
+        INSERT INTO "Film List" VALUES (1, 'a', '{x}'), (2, 'b', '{}');
+        INSERT INTO settings VALUES ('a', 'b', 'c')"""
+    )
+    graph_type = db.import_files(source.address, save_mapping="m.yaml").graph_type
+    db.query(f"ALTER CURRENT GRAPH TYPE SET {graph_type}")
+    db.query("ALTER CURRENT GRAPH TYPE CLOSE")
+    with db.follow(source.address, mapping="m.yaml") as follower:
+        source.run(
+            """UPDATE "Film List" SET title = 'c', tags = '{x,NULL}', "50% `off`" = 1 WHERE id = 1;
+            UPDATE "Film List" SET tags = '{{x},{y}}' WHERE id = 2;
+            UPDATE settings SET word = 'd', value = NULL; CREATE TYPE unused AS ENUM ('a')"""
+        )
+        follower.catch_up()
+        assert dump(db) == fresh_import(source.address)
+        assert follower.status().refreshes == 1
+
+
+def test_a_batch_has_four_writes_however_many_tables_it_changes(db, source, monkeypatch):
+    source.run(SHOP + "CREATE TABLE bills (id int PRIMARY KEY, paid int REFERENCES orders)")
+    run, writes = position.FencedGraph.run, []
+
+    def counted(self, text, parameters, name=""):
+        writes.extend([text] * bool(name))
+        return run(self, text, parameters, name)
+
+    with db.follow(source.address) as follower:
+        monkeypatch.setattr(position.FencedGraph, "run", counted)
+        source.run(
+            "INSERT INTO customers VALUES (3); INSERT INTO orders VALUES (9, 3), (10, 1);"
+            "INSERT INTO bills VALUES (1, 10); UPDATE customers SET name = 'x';"
+            "UPDATE orders SET id = 6, buyer = 3 WHERE id = 7"
+        )
+        follower.catch_up()
+    assert len(writes) == 4  # changed nodes, new nodes, deleted relationships, new relationships
+    assert dump(db) == fresh_import(source.address)
+
+
+def test_a_signal_stops_the_command_within_a_call_of_the_driver(db, source, monkeypatch, capsys):
+    source.run(SHOP)
+    step, signals = stream.ChangeStream.step, [signal.SIGTERM]
+
+    def signalled(self):
+        try:
+            if signals:
+                signal.pthread_kill(threading.main_thread().ident, signals.pop())
+            step(self)
+        except KeyboardInterrupt:  # as in the driver, whose rollback finds a half-read connection
+            raise ServiceUnavailable("Failed to read from defunct connection") from None
+
+    monkeypatch.setattr(stream.ChangeStream, "step", signalled)
+    assert import_files([source.address, "--follow", "--address", db.serve()]) == 0
+    assert "Stopped." in capsys.readouterr().err
 
 
 def test_a_restart_continues_and_a_gap_is_healed(db, source):
@@ -195,23 +268,23 @@ def test_a_second_follower_waits_and_takes_over(db, source, monkeypatch):
 
 def test_a_follower_whose_token_was_replaced_does_not_write_again(db, source, monkeypatch):
     source.run(SHOP + PARTS)
-    apply = applier.Applier.apply
+    difference = applier.Applier.difference
 
     def overtaken(self, graph, sql, changes):
         # Another follower commits the same transaction first.
-        monkeypatch.setattr(applier.Applier, "apply", apply)
+        monkeypatch.setattr(applier.Applier, "difference", difference)
         (position,) = sql.execute("SELECT (pg_current_wal_lsn() - '0/0')::int8").fetchone()
         db.query(
             "MATCH (p:RayftImport) SET p.token = 'other', p.position = $position "
             "CREATE (:Event {day: 2, what: 'once'})",
             position=position,
         )
-        apply(self, graph, sql, changes)
+        return difference(self, graph, sql, changes)
 
     with db.follow(source.address) as follower:
-        monkeypatch.setattr(applier.Applier, "apply", overtaken)
+        monkeypatch.setattr(applier.Applier, "difference", overtaken)
         source.run("INSERT INTO events VALUES (2, 'once')")
-        until(lambda: applier.Applier.apply is apply)
+        until(lambda: applier.Applier.difference is difference)
         source.run("INSERT INTO events VALUES (2, 'later')")
         follower.catch_up()
         assert dump(db) == fresh_import(source.address)
@@ -315,6 +388,30 @@ def test_missing_privileges_are_named_with_the_sql_that_helps(db, source):
         follower.catch_up()
     assert rows(db, "MATCH (o:Order) RETURN o.id") == [[8]]
     assert "DROP PUBLICATION" in db.unfollow(address)
+
+
+def test_a_user_of_the_graph_is_told_what_it_may_not_read(source):
+    source.run(SHOP)
+    settings = AuthenticationSettings(True, ("ada", passwords.hash_password("her password")))
+    with BoltCluster(1, settings) as cluster:
+        cluster.leader()
+        with rayft.connect(cluster.address(), auth=("ada", "her password")) as db:
+            db.run_script("""
+                CREATE USER bob SET PASSWORD 'his password' CHANGE NOT REQUIRED;
+                CREATE ROLE loader; GRANT ROLE loader, publisher TO bob;
+                DENY TRAVERSE ON GRAPH neo4j NODES RayftImport TO loader""")
+            with rayft.connect(cluster.address(), auth=("bob", "his password")) as bob:
+                for _ in range(2):  # each attempt leaves a node
+                    with pytest.raises(rayft.FrameError, match="NODES RayftImport"):
+                        bob.follow(source.address)
+                db.query("REVOKE DENY TRAVERSE ON GRAPH neo4j NODES RayftImport FROM loader")
+                with bob.follow(source.address) as follower:
+                    source.run("DELETE FROM orders WHERE id = 7")
+                    follower.catch_up()
+                assert rows(db, "MATCH (o:Order) RETURN o.id") == [[8]]
+                db.query("DENY READ {name} ON GRAPH neo4j TO loader")
+                with pytest.raises(rayft.FrameError, match="may not read 'name'"):
+                    bob.follow(source.address)
 
 
 def test_skipped_rows_get_their_relationships_when_the_node_arrives(db, source):
