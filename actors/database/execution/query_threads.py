@@ -56,7 +56,7 @@ IDLE_SECONDS_MAX = 3.0
 # A task gives way for at most this multiple of its processor time, so that it goes on even if the
 # loop is never idle. It saves up unused time for bursts of requests, but only to a limit.
 GIVE_WAY_FACTOR = 3.0
-GIVE_WAY_SECONDS_MAX = 0.08
+GIVE_WAY_SECONDS_MAX = 0.25
 # The interval at which a task that gives way checks the loop.
 GIVE_WAY_POLL_SECONDS = 0.002
 

@@ -138,8 +138,8 @@ class Mailbox:
             self.sleeps_until = _NOW
 
     def is_busy(self) -> bool:
-        """Whether the loop is awake, or small statements are running in a thread that it left."""
-        return self.sleeps_until == _NOW or self.statements.is_taken
+        """Whether the loop is awake, or has left a step for which small requests wait."""
+        return self.sleeps_until == _NOW or self.statements.is_taken or self.machine.is_taken
 
     def wake(self) -> None:
         self.note_awake()
