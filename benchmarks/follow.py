@@ -73,6 +73,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--scale", type=int, default=10)
     parser.add_argument("--rate", type=int, default=500, help="transactions a second")
+    parser.add_argument("--clients", type=int, default=4)
     parser.add_argument("--seconds", type=int, default=60)
     parser.add_argument("--in-process", action="store_true")
     arguments = parser.parse_args()
@@ -103,7 +104,12 @@ def main() -> None:
 
         parts = {"follower": [follower.pid], "graph, with the reads of the markers": servers}
         before = {name: processor_seconds(part) for name, part in parts.items()}
-        flags = ["-c4", f"-R{arguments.rate}", f"-T{arguments.seconds}", "-Mprepared"]
+        flags = [
+            f"-c{arguments.clients}",
+            f"-R{arguments.rate}",
+            f"-T{arguments.seconds}",
+            "-Mprepared",
+        ]
         load = subprocess.Popen([pgbench, *flags, source], stdout=subprocess.PIPE, text=True)
         lags, memory = watch(db, sql, lambda: load.poll() is None, follower)
         catch_up(db, sql)

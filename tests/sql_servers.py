@@ -14,7 +14,7 @@ import time
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from types import SimpleNamespace
-from urllib.parse import quote
+from urllib.parse import quote, urlsplit
 
 PASSWORD = "s3cr@t/w?rd"
 START_SECONDS_MAX = 120
@@ -78,6 +78,20 @@ def postgresql_server(wal_level="logical"):
             start()
             address = f"postgresql://ada:{quote(PASSWORD, safe='')}@127.0.0.1:{port}/postgres"
             yield SimpleNamespace(address=address, crash=start)
+
+
+@contextmanager
+def pgbouncer(address, ignored=""):
+    """Yield the address of a pooler in transaction mode, which drops ``ignored`` parameters."""
+    target = urlsplit(address).port
+    with _place() as (folder, port, options):
+        (folder / "ini").write_text(
+            f"[databases]\npostgres = host=127.0.0.1 port={target} user=ada password={PASSWORD}\n"
+            f"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = {port}\nunix_socket_dir =\n"
+            f"auth_type = any\npool_mode = transaction\nignore_startup_parameters = {ignored}\n"
+        )
+        with _running([program("pgbouncer"), "ini"], options, "process up", signal.SIGKILL):
+            yield address.replace(f":{target}/", f":{port}/")
 
 
 def run_in_postgresql(address, script):

@@ -76,11 +76,31 @@ def connected(address: SourceAddress, **parameters: str) -> Any:
             **parameters,
         )
         try:
+            if not parameters and _is_pooled(connection, address):
+                raise FileProblem(
+                    f"{address} seems to be a connection pooler, such as PgBouncer. Give the "
+                    "address of PostgreSQL itself. Nothing was written"
+                )
             connection.execute("".join(f"SET {n} = '{value}';" for n, value in _SETTINGS.items()))
         except BaseException:
             connection.close()
             raise
         return connection
+
+
+def _is_pooled(connection: Any, address: SourceAddress) -> bool:
+    """Whether other clients may get this session, and with it the follower's settings and lock.
+
+    Any proxy may announce its own process id, but a pooler also refuses or drops startup options.
+    """
+    if connection.execute("SELECT pg_backend_pid()").fetchone()[0] == connection.info.backend_pid:
+        return False
+    options = f"{connection.info.options} -c rayft.probe=on"
+    try:
+        with _driver().connect(libpq_url(address), options=options) as probe:
+            return not probe.execute("SELECT current_setting('rayft.probe', true)").fetchone()[0]
+    except connection.OperationalError:
+        return True
 
 
 class Replication:

@@ -312,6 +312,27 @@ def test_a_missing_setting_is_named_with_its_sql(db):
         db.follow(server.address)
 
 
+@pytest.mark.slow
+@pytest.mark.skipif(not sql_servers.program("pgbouncer"), reason="PgBouncer is not installed")
+@pytest.mark.parametrize("ignored", ["", "options"])
+def test_a_pooler_is_refused_and_its_sessions_keep_their_settings(db, source, ignored):
+    source.run(SHOP)
+    with sql_servers.pgbouncer(source.address, ignored) as pooled:
+        db.import_files(pooled)
+        for method in (db.follow, db.unfollow):
+            with pytest.raises(rayft.FrameError, match="connection pooler"):
+                method(pooled)
+        with source.connection.connect(pooled) as other:
+            assert other.execute("SHOW IntervalStyle").fetchone() == ("postgres",)
+
+
+def test_a_proxy_that_does_not_pool_can_be_followed(db, source, monkeypatch):
+    source.run(SHOP)
+    monkeypatch.setattr(type(source.connection.info), "backend_pid", 1)
+    with db.follow(source.address):
+        assert rows(db, "MATCH (o:Order) RETURN o.id") == [[7], [8]]
+
+
 def test_an_idle_follower_lets_the_log_advance_and_a_program_waits_for_its_commit(db, source):
     source.run(SHOP + "CREATE TABLE others (id int)")
     with db.follow(source.address, kind="others=skip"):
