@@ -7,6 +7,8 @@ order, and often lie beside a bound. Only totals over many paths may be rounded 
 
 from __future__ import annotations
 
+from itertools import islice, repeat
+
 from rayft.graph.privileges import privileges, restrictions_of
 from tests.differential.compare import Statement
 
@@ -56,7 +58,7 @@ FOLDS = [
     "apoc.coll.sum([e IN r | e.KEY])",
     "coll.min([e IN r | e.KEY])",
 ]
-PAIRS = "MATCH (a:N), (b:N) WITH a, b SKIP 0"
+PAIRS = "MATCH (a:N WHERE a.id < 8), (b:N WHERE b.id < 8) WITH a, b SKIP 0"
 BOUND = [
     *["MATCH (a:N {id: $a})"] * 3,
     "MATCH (a:N)",
@@ -239,7 +241,7 @@ def drawn_graph(rng):
         yield Statement(text, {"nodes": nodes, "links": links}, is_kept=True)
 
 
-def drawn_question(rng):
+def drawn_question(rng, folds, keys):
     low, high = rng.choice(HOPS)
     left, right = rng.choice([*[("-", "->")] * 5, ("<-", "-"), ("-", "-")])
     types = ":R" if left == right else rng.choice([":R", ":R", ""])
@@ -257,8 +259,8 @@ def drawn_question(rng):
         "KEYS": KEYS,
         "AGGREGATE": AGGREGATES,
         "DIRECTION": ["ASC", "DESC"],
-        "FOLD": rng.choices(FOLDS, k=2),
-        "KEY": [rng.choice(["w", "w", "real", "real", *WEIGHTS])],
+        "FOLD": rng.choices(folds, k=2),
+        "KEY": [rng.choice(keys)],
     }
     text = rng.choice(FORMS)
     for word, options in choices.items():
@@ -269,16 +271,25 @@ def drawn_question(rng):
     return text.replace(" WHERE true AND", " WHERE").replace(" WHERE true", ""), parameters
 
 
+def _is_rounded(text):
+    return any(word in text.replace("coll.sum(", "") for word in ROUNDED_OTHERWISE)
+
+
 def recursive(rng):
     denied = privileges("TRAVERSE", labels=["Secret"], types=["S"], denied=True)
     restrictions = restrictions_of(privileges("ALL") | denied) if rng.random() < 0.2 else None
     yield from drawn_graph(rng)
-    for text, parameters in [drawn_question(rng) for _ in range(30)]:
+    questions = (drawn_question(rng, FOLDS, ["w", "w", "real", *WEIGHTS]) for _ in repeat(None))
+    if rng.random() < 0.4:  # only floats that must be right to the last digit
+        folds = [fold for fold in FOLDS if "KEY" in fold]
+        questions = (drawn_question(rng, folds, ["real", "chance"]) for _ in repeat(None))
+        questions = (each for each in questions if "reduce" in each[0] and not _is_rounded(each[0]))
+    for text, parameters in islice(questions, 30):
         yield Statement(
             text,
             parameters,
             restrictions=restrictions,
-            is_rounded=any(word in text.replace("coll.sum(", "") for word in ROUNDED_OTHERWISE),
+            is_rounded=_is_rounded(text),
             has_ties=any(key in text for key in (".mixed", ".real", ".chance", ".signed")),
             may_fail=True,
             may_spare="LIMIT" in text or "WHERE" in text,

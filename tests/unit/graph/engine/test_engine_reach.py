@@ -9,9 +9,8 @@ from random import Random
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.operators.paths import reach
 from rayft.graph.engine import QueryLimits
-from rayft.graph.traversal import frontiers
+from tests.drawn.thresholds import change, drawn
 
 Edges = list[tuple[int, int, int]]  # source, target, weight
 Allowed = Callable[[int, int, int], bool]  # of a step: left node, right node, weight
@@ -65,11 +64,7 @@ def test_ends_and_least_lengths_are_those_of_the_trails(
 ) -> None:
     random = Random(seed)
     if seed:  # small graphs take the ways of large ones
-        monkeypatch.setattr(reach, "_FEW_TRAILS", 0)
-    if seed % 2:
-        monkeypatch.setattr(reach, "_PAIRS_MAX", 16)
-        monkeypatch.setattr(reach, "_TARGETS_MAX", 1)
-        monkeypatch.setattr(frontiers, "_RECENT_PAIRS_MAX", 3)
+        change(monkeypatch, drawn(seed, "cypher.operators.paths.reach", "traversal.frontiers"))
     nodes = random.randint(4, 8)
     edges = _random_edges(random, nodes, random.randint(nodes - 1, 8))
     graph = _graph(nodes, edges, random.choice((3, 2048)))
