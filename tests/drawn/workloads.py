@@ -79,7 +79,8 @@ def _cases(seed, settings, case=None):
     """Run a file of tests that is marked ``drawn``. Its own process builds its shared graphs."""
     paths = sorted(_TESTS.rglob("test_*.py"), key=lambda path: path.name)
     marked = [path for path in paths if "pytest.mark.drawn" in path.read_text("utf-8")]
-    command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", "-m", "drawn and not undrawn"]
+    command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", f"--hypothesis-seed={seed}"]
+    command += ["-m", "not (undrawn or extended or slow)"]
     command += [f"--settings={json.dumps(_without(settings, 'statistics', 'spilling'))}"]
     command += [case or Random(seed).choice(marked)]
     run = subprocess.run(command, cwd=_TESTS.parent, capture_output=True, text=True, check=False)

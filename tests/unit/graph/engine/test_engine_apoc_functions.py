@@ -36,6 +36,7 @@ def test_procedures(table: str) -> None:
     assert digest(graph.replayed()) == graph.digest(), "the write sets say something else"
 
 
+@pytest.mark.undrawn
 def test_filters_and_levels_of_path_expansion() -> None:
     graph, wrong = Graph(), []
     for text, *wanted in lines("apoc_paths.tsv"):

@@ -139,6 +139,7 @@ def test_a_batch_writes_what_its_rows_write_one_by_one(job, seed, monkeypatch):
 
 
 @pytest.mark.parametrize("job", _JOBS)
+@pytest.mark.undrawn
 def test_rows_that_depend_on_each_other_are_logged_in_few_steps(job):
     graph, _, _ = _sent(job, _rows(3, 400), 200, in_pieces=True)
     assert len(graph.log[-1].steps) < 30

@@ -253,6 +253,7 @@ def test_a_search_sees_what_its_transaction_sees() -> None:
     assert sorted(ids(restored, "fox")) == [7, 101, 103]
 
 
+@pytest.mark.undrawn
 def test_a_limit_changes_nothing_about_the_best(monkeypatch: pytest.MonkeyPatch) -> None:
     """Texts that have common words alone are passed over, unless the caller wants more."""
     monkeypatch.setattr(fulltext, "_COMMON", 1)

@@ -16,8 +16,6 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.write_set_codec import decode, encode
 
-pytestmark = pytest.mark.drawn
-
 DATA = (
     "UNWIND range(0, 199) AS i CREATE (:N {a: i % 7, b: i % 5, c: i, name: 'name ' + i % 40,"
     " day: date({year: 2000 + i % 30}), at: datetime({year: 2000 + i % 30, timezone: '+02:00'})})",

@@ -10,8 +10,6 @@ from engine_support import Graph
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine
 
-pytestmark = pytest.mark.drawn
-
 _KEYS = (
     "i / 2.0",
     "[i / 2.0, null, 0.0 / 0.0, i * 1e19, 1.5][i % 5]",

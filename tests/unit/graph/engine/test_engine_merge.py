@@ -173,6 +173,7 @@ _values = st.one_of(
 
 @settings(max_examples=40, deadline=None)
 @given(st.lists(st.tuples(_values, st.integers(0, 2)), max_size=12), st.booleans())
+@pytest.mark.undrawn
 def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -> None:
     """The general way is forced by an ON MATCH that the fast way does not take."""
     prepared = [{"x": x, "y": y} for x, y in rows]

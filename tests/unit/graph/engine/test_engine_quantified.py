@@ -14,8 +14,6 @@ from hypothesis import strategies as st
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 
-pytestmark = pytest.mark.drawn
-
 # a -> b -> c -> d -> a, and a -> c
 _SCRIPT = """
 CREATE (a:N {i: 'a', k: 1})-[:R {w: 1}]->(b:N {i: 'b', k: 2})-[:R {w: 2}]->(c:N {i: 'c', k: 3}),

@@ -154,6 +154,7 @@ def test_a_write_sees_what_it_wrote_for_earlier_rows(way, text, check, expected)
         "CALL (x) { CALL apoc.create.node(['M'], {v: [x][0]}) YIELD node FINISH }",
     ],
 )
+@pytest.mark.undrawn
 def test_functions_that_cannot_see_the_writes_leave_the_rows_together(write):
     graph = _graph(NEVER, _CHAIN)
     graph.run(f"UNWIND range(1, 50) AS x {write}")

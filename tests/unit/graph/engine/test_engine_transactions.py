@@ -99,6 +99,7 @@ def test_a_failure_half_way_leaves_a_shared_root_as_it_is() -> None:
 
 
 @pytest.mark.usefixtures("operators_only")
+@pytest.mark.undrawn
 def test_open_cursors_keep_their_state() -> None:
     graph = Graph("UNWIND range(1, 5) AS i CREATE (:N {i: i})", chunk_rows=1)
     transaction = graph.transaction()
