@@ -179,6 +179,7 @@ FORMS = [
     "MATCH (a:N)-[e:R]->(b) WHERE EXISTS { (b)STEP(a) } RETURN e.id",
     *["BOUND MATCH PATTERN WHERE CONDITION ENDING"] * 12,
     *["BOUND OPTIONAL MATCH PATTERN WHERE CONDITION ENDING"] * 3,
+    *["BOUND MATCH PATTERN RETURN KEYS min(FOLD) AS x, max(FOLD) AS y"] * 3,
     "BOUND MATCH PATTERN WHERE CONDITION AND CONDITION ENDING",
     "MATCH (a:N) CALL (a) { MATCH PATTERN WHERE CONDITION RETURN p, r, b } ENDING",
     "MATCH (a:N) CALL (a) { MATCH PATTERN WHERE CONDITION RETURN AGGREGATE AS x } RETURN a.id, x",
@@ -217,17 +218,17 @@ ROUNDED_OTHERWISE = [
 ]
 
 
-def drawn_graph(rng):
-    """Most relationships lead to a slightly higher id."""
+def drawn_graph(rng, count):
+    """Most relationships lead to a higher id. The shorter their span, the longer are the paths."""
 
     def properties(number):
         return {"id": number, **{key: rng.choice(values) for key, values in WEIGHTS.items()}}
 
-    count, back = rng.choice([5, 6, 7, 8, 20, 24]), rng.choice([0, 0.15, 0.4])
+    span, back = rng.choice([2, 3, 8]), rng.choice([0, 0.15, 0.4])
     links = []
     for number in range(count + 3):
-        low = number * max(count - 8, 0) // (count + 2)
-        ends = sorted(rng.sample(range(count)[low : low + 8], 2))
+        low = number * max(count - span, 0) // (count + 2)
+        ends = sorted(rng.sample(range(count)[low : low + span], 2))
         ends = rng.choice([ends[::-1], ends[::-1], ends[:1] * 2]) if rng.random() < back else ends
         links.append([*ends, "S" if number < 2 else "R", properties(number)])
     nodes = [*map(properties, rng.sample(range(count), count))]
@@ -241,7 +242,7 @@ def drawn_graph(rng):
         yield Statement(text, {"nodes": nodes, "links": links}, is_kept=True)
 
 
-def drawn_question(rng, folds, keys):
+def drawn_question(rng, count, folds, keys):
     low, high = rng.choice(HOPS)
     left, right = rng.choice([*[("-", "->")] * 5, ("<-", "-"), ("-", "-")])
     types = ":R" if left == right else rng.choice([":R", ":R", ""])
@@ -267,7 +268,11 @@ def drawn_question(rng, folds, keys):
         while word in text:
             text = text.replace(word, rng.choice(options), 1)
     text = text.replace("$k", rng.choice(["$k", "1"]))
-    parameters = {"a": rng.randrange(3), "b": rng.randrange(2, 5), "k": rng.choice([0, 1, 1, 3, 9])}
+    parameters = {
+        "a": rng.randrange(3),
+        "b": rng.randrange(2, count),
+        "k": rng.choice([0, 1, 1, 3, 9]),
+    }
     return text.replace(" WHERE true AND", " WHERE").replace(" WHERE true", ""), parameters
 
 
@@ -278,11 +283,13 @@ def _is_rounded(text):
 def recursive(rng):
     denied = privileges("TRAVERSE", labels=["Secret"], types=["S"], denied=True)
     restrictions = restrictions_of(privileges("ALL") | denied) if rng.random() < 0.2 else None
-    yield from drawn_graph(rng)
-    questions = (drawn_question(rng, FOLDS, ["w", "w", "real", *WEIGHTS]) for _ in repeat(None))
+    yield from drawn_graph(rng, count := rng.choice([5, 6, 7, 8, 12, 20]))
+    questions = (
+        drawn_question(rng, count, FOLDS, ["w", "w", "real", *WEIGHTS]) for _ in repeat(None)
+    )
     if rng.random() < 0.4:  # only floats that must be right to the last digit
         folds = [fold for fold in FOLDS if "KEY" in fold]
-        questions = (drawn_question(rng, folds, ["real", "chance"]) for _ in repeat(None))
+        questions = (drawn_question(rng, count, folds, ["real", "chance"]) for _ in repeat(None))
         questions = (each for each in questions if "reduce" in each[0] and not _is_rounded(each[0]))
     for text, parameters in islice(questions, 30):
         yield Statement(

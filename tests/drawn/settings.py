@@ -46,7 +46,8 @@ CHOICES = {
     "parallel": (0.2, [True]),
 }
 # Thresholds that only have an effect together, as prefixes of their names.
-SPARSE = ("storage.cells.labels", "storage.cells.sparse", "storage.cells.tables")
+SPARSE = ("storage.cells.labels", "storage.cells.tables", "storage.cells.sparse_chunks")
+SPARSE += ("storage.cells.sparse_cells._FEW_IDS",)
 COUNTING = ("cypher.rules.count_matches", "cypher.rules.separate", "cypher.planner.lengths")
 MEMOIZING = ("cypher.rules.memoize", "cypher.operators.memoize._R", "cypher.planner.context")
 MEMOIZING += ("cypher.rules.eager_aggregates", "cypher.rules.top")
