@@ -45,35 +45,29 @@ class RowByRow:
 
         ``one_row`` runs a single row on the operators, where generated code is not used.
         """
-
-        def singly(execution: Execution, rows: Chunk) -> Iterator[Chunk]:
-            for row in slices(rows, 1):
-                execution.budget.check()
-                yield from one_row(execution, row)
-
-        return self.run_pieces(execution, chunk, singly)
-
-    def run_pieces(
-        self,
-        execution: Execution,
-        chunk: Chunk,
-        on_operators: Callable[[Execution, Chunk], Iterable[Chunk]],
-    ) -> Iterator[Chunk]:
-        """Like ``run``, but ``on_operators`` takes any number of consecutive rows."""
-        generated = writer_of(execution).run_piece
-        if generated is None or chunk.length < _ROWS_MIN:
-            yield from on_operators(execution, chunk)
-            return
+        generated = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
         start, size, skipped = 0, _ROWS_MAX, _ROWS_MIN
         while start < chunk.length:
             piece = chunk.slice(start, start + size)
-            found = generated(self, execution, piece)
+            found = None if generated is None else generated(self, execution, piece)
             if found is not None:
                 start, size, skipped = start + size, min(2 * size, _ROWS_MAX), _ROWS_MIN
                 if found.length:
                     yield found
                 continue
             if size == _ROWS_MIN:  # the operators take twice as many rows after each failure
-                yield from on_operators(execution, chunk.slice(start, start + skipped))
+                for row in slices(chunk.slice(start, start + skipped), 1):
+                    execution.budget.check()
+                    yield from one_row(execution, row)
                 start, skipped = start + skipped, 2 * skipped
             size = _ROWS_MIN
+
+    def run_leading(self, execution: Execution, chunk: Chunk) -> int:
+        """Run rows as generated code until it abandons a batch. Return how many have run."""
+        generated, done = writer_of(execution).run_piece, 0
+        if generated is not None and chunk.length >= _ROWS_MIN:
+            for piece in slices(chunk, _ROWS_MAX):
+                if generated(self, execution, piece) is None:
+                    break
+                done += piece.length
+        return done

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import pairwise, repeat
 from typing import Any
 
@@ -105,17 +105,12 @@ class UpdateItems:
             if len(rows) < _WAVE_ROWS_MIN and self.each is not None:  # no later wave is larger
                 left = is_left.nonzero()[0]
                 columns = {name: chunk.columns[name].take(left) for name in sorted(self.variables)}
-                for _ in self.each.run_pieces(execution, Chunk(columns, len(left)), self._in_waves):
-                    execution.budget.check()
+                done = self.each.run_leading(execution, Chunk(columns, len(left)))
+                if len(left := left[done:]):
+                    replace(self, each=None).run(execution, chunk.take(left, len(left)))
                 return
             self._apply(execution, chunk.take(rows, len(rows)))
             is_left[rows] = False
-
-    def _in_waves(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
-        for rows in self._waves(execution, chunk):
-            wave = chunk if rows is None else chunk.take(rows, len(rows))
-            self._apply(execution, wave)
-            yield wave
 
     def keeps(self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]) -> bool:
         """Whether no ``+=`` item changes the properties (``columns``) that MERGE matches on."""

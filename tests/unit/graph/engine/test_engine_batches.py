@@ -165,6 +165,13 @@ def test_a_row_gets_the_unique_value_that_an_earlier_row_gave_up(item):
     assert graph.value("MATCH (n:N) WHERE n.mail = n.id RETURN count(*)") == 150
 
 
+def test_unique_values_of_repeated_nodes_shift_together():
+    graph = Graph(*_SCHEMA, "UNWIND range(6, 19) AS i CREATE (:N {id: i})")
+    graph.engine = _engine(True)
+    graph.run("MATCH (n:N) UNWIND [1, 1] AS step SET n.id = n.id + step")
+    assert graph.column("MATCH (n:N) RETURN n.id ORDER BY n.id") == [*range(2, 22)]
+
+
 def test_a_later_piece_notices_an_entity_that_an_earlier_one_deleted():
     graph = Graph(*_SCHEMA, chunk_rows=8)
     graph.engine = _engine(True)
