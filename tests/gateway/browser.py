@@ -34,6 +34,8 @@ QUIET = [
     "--disable-sync",
     "--no-first-run",
 ]
+# Else it would emulate a graphics card, which is slower than painting directly.
+NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]
 
 
 @contextmanager
@@ -44,7 +46,7 @@ def opened_page() -> Iterator[Any]:
     if chromium is None:
         pytest.skip("there is no chromium on PATH")
     with playwright.sync_playwright() as driver:
-        browser = driver.chromium.launch(executable_path=chromium, args=QUIET)
+        browser = driver.chromium.launch(executable_path=chromium, args=QUIET + NO_GPU)
         page = browser.new_page()
         page.set_default_timeout(PATIENCE_MS)
         yield page
