@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random
 from typing import Any
@@ -46,9 +46,15 @@ def stored(size: int, pad: str = "x") -> Root:
 
 
 @pytest.fixture(params=["dense", "sparse"], autouse=True)
-def small_portions(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    if request.param == "sparse":
-        change(monkeypatch, sparse_cells(512))
+def form_of_cells(request: pytest.FixtureRequest) -> Iterator[None]:
+    with pytest.MonkeyPatch.context() as patch:  # the form must outlast a test's own ``undo``
+        if request.param == "sparse":
+            change(patch, sparse_cells(512))
+        yield
+
+
+@pytest.fixture(autouse=True)
+def small_portions(form_of_cells: None, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DECODED, "bytes_max", PORTION)
     for name in (
         "cells.portions.PORTION_BYTES",
