@@ -111,6 +111,8 @@ class CellArrays(NamedTuple):
         if (replaced >= 0).any():
             old = self.without(replaced[replaced >= 0])
         new = changes.take(changes.tags != NULL)
+        if not new.size and old is not self:
+            return old
         positions = old.places.searchsorted(new.places) + np.arange(new.size)
         are_old = np.ones(old.size + new.size, dtype=np.bool_)
         are_old[positions] = False
