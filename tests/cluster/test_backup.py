@@ -11,8 +11,10 @@ import signal
 import sys
 import threading
 from collections.abc import Iterator
+from contextlib import redirect_stderr, redirect_stdout
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from io import StringIO
 from pathlib import Path
 from typing import Any
 
@@ -22,6 +24,7 @@ from neo4j.exceptions import DriverError, Neo4jError, TransientError
 from running import SERVERS, Cluster, Command, Place, eventually, values
 
 from rayft.actors.base import limits
+from rayft.actors.cli import backup_commands
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.tools.backup.files import (
     inspect_backup,
@@ -34,6 +37,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
 NODES = 12_000  # several megabytes that do not compress
 SMALL = "RETURN 1"
+PAUSE_SECONDS = 0.02  # between two writes: more would only slow the backup down
 
 
 @dataclass
@@ -61,7 +65,7 @@ class Load:
 
     def _work(self) -> None:
         with self._cluster.driver(self._server) as driver, driver.session() as session:
-            while not self._stopped.is_set():
+            while not self._stopped.wait(PAUSE_SECONDS):
                 self.attempted += 1
                 try:
                     session.run("CREATE (:Load {number: $n})", n=self.attempted).consume()
@@ -164,9 +168,10 @@ def cluster(saved: Saved) -> Iterator[Cluster]:
 
 
 def restore(cluster: Cluster, file: Path, *flags: str, server: int = 1) -> tuple[int, str]:
-    return run_command(
-        cluster, "restore", str(file), f"--address={cluster.address(server)}", *flags
-    )
+    """The command's status and output. It runs in this process, which saves its start."""
+    arguments = [str(file), f"--address={cluster.address(server)}", *flags]
+    with redirect_stdout(StringIO()) as output, redirect_stderr(output):
+        return backup_commands.restore(arguments), output.getvalue()
 
 
 def test_a_backup_shows_one_moment(saved: Saved) -> None:

@@ -23,7 +23,9 @@ CRONTAB = """#!/bin/sh
 if [ "$1" = -l ]; then cat ~/.crontab; else cat > ~/.crontab; fi
 """
 _ASK = """
-import sys, neo4j
+import sys
+sys.modules.update(pandas=None, pyarrow=None, numpy=None)  # the driver would import them
+import neo4j
 url, name, password, *queries = sys.argv[1:]
 settings = {"auth": (name, password), "max_transaction_retry_time": 60}
 with neo4j.GraphDatabase.driver(url, **settings) as driver:

@@ -205,7 +205,7 @@ def _java(directory: Path, line: str) -> list[str]:
     source = RUNNERS / "JavaDriver.java"
     built = directory.with_name(f"{directory.name}-{_digest(source)}")
     _install(built, ["javac", "-cp", f"{directory}/*", "-d"], [str(source)])
-    return ["java", "-cp", f"{built}:{directory}/*", source.stem]
+    return ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{built}:{directory}/*", source.stem]
 
 
 # "slices" came with Go 1.21. The version without its last part is the newest one of the line.
