@@ -356,6 +356,7 @@ class Writer:
             self._executor.reply_all(batch.at_once)
         for task in batch.afterwards:
             task()
+        batch.afterwards.clear()  # a task may refer to the batch, and that cycle would keep graphs
 
     def _by_database(
         self, contexts: list[RequestContext], batch: DraftEntry

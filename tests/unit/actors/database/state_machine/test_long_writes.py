@@ -12,7 +12,7 @@ from machines import GATEWAY, Machines
 from rayft.actors.base import limits
 from rayft.actors.database.execution.failures import terminated
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, Commit, Request
+from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, Commit, Request, Rollback
 from rayft.actors.database.state_machine import replica
 from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.bolt import status as codes
@@ -174,12 +174,23 @@ def test_a_long_write_holds_up_only_writes_to_the_keys_in_its_rows() -> None:
     assert bench.contents() == Bench(SMALL["create P"], long, taking).contents()
 
 
+def lock_first_node(bench: Bench) -> Request:
+    bench.leader.for_readers = None
+    holder = bench.machines.begin()
+    bench.machines.run(holder, "MATCH (p:P {id: 1}) SET p.x = p.x + 1 RETURN p.x")
+    bench.leader.for_readers = []
+    return holder
+
+
 @pytest.mark.parametrize("ending", ["", LONG])
 def test_a_statement_in_batches_is_freed_without_the_garbage_collector(ending: str) -> None:
     bench = Bench()
+    holder = lock_first_node(bench)
     gc.disable()
     try:
         bench.write("MATCH (p:P) CALL (p) { SET p.x = 0 } IN TRANSACTIONS OF 2 ROWS" + ending)
+        bench.finish()
+        bench.machines.submit(bench.machines.request(Rollback, transaction=holder.id))
         bench.finish()
         runs = [one for one in gc.get_objects(0) if type(one) is BatchedRun]
         assert not [run for run in runs if run._executor is bench.leader.executor]
@@ -190,10 +201,7 @@ def test_a_statement_in_batches_is_freed_without_the_garbage_collector(ending: s
 def test_a_quick_batch_of_many_rows_runs_beside_others_and_respects_locks(monkeypatch: Any) -> None:
     monkeypatch.setattr(limits, "TRIAL_SECONDS", 60.0)
     bench = Bench("UNWIND range(4, 300) AS i CREATE (:P {id: i, x: i})")
-    bench.leader.for_readers = None
-    holder = bench.machines.begin()
-    bench.machines.run(holder, "MATCH (p:P {id: 1}) SET p.x = p.x + 1 RETURN p.x")
-    bench.leader.for_readers = []
+    holder = lock_first_node(bench)
     batches = bench.write("MATCH (p:P) CALL (p) { SET p.x = p.x * 10 } IN TRANSACTIONS")
     bench.leader.for_readers.pop()()
     assert bench.status(bench.write(SMALL["count"])) is Status.DONE and bench.long_writes.writes
