@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
+from functools import lru_cache
 from pathlib import Path as File
 from random import Random
 from typing import Any
@@ -21,15 +23,20 @@ from rayft.graph.values import Node, Path, Relationship
 NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 
 
-# Plans are shared by all graphs of a test run, as by all transactions of a server.
-_ENGINE = Engine()
+@lru_cache(maxsize=1)
+def _engine_of(test_file: str) -> Engine:
+    """The graphs of one file of tests share plans, as the transactions of a server do.
+
+    Files share none, so their order does not matter.
+    """
+    return Engine()
 
 
 class Graph:
     """One root and an engine. Every ``run`` is a transaction of its own."""
 
     def __init__(self, *script: str, chunk_rows: int = 2048) -> None:
-        self.engine = _ENGINE
+        self.engine = _engine_of(os.environ.get("PYTEST_CURRENT_TEST", "").partition("::")[0])
         self.root = Root.empty()
         self.allocator = IdAllocator(0, 0)
         self.limits = QueryLimits(chunk_rows=chunk_rows)
