@@ -179,7 +179,6 @@ FORMS = [
     "MATCH (a:N)-[e:R]->(b) WHERE EXISTS { (b)STEP(a) } RETURN e.id",
     *["BOUND MATCH PATTERN WHERE CONDITION ENDING"] * 12,
     *["BOUND OPTIONAL MATCH PATTERN WHERE CONDITION ENDING"] * 3,
-    *["BOUND MATCH PATTERN RETURN KEYS min(FOLD) AS x, max(FOLD) AS y"] * 3,
     "BOUND MATCH PATTERN WHERE CONDITION AND CONDITION ENDING",
     "MATCH (a:N) CALL (a) { MATCH PATTERN WHERE CONDITION RETURN p, r, b } ENDING",
     "MATCH (a:N) CALL (a) { MATCH PATTERN WHERE CONDITION RETURN AGGREGATE AS x } RETURN a.id, x",
@@ -200,9 +199,9 @@ FORMS = [
     "MATCH (b:N {id: $b}) MATCH PATTERN RETURN a.id, AGGREGATE AS x",
     "MATCH (a:N {id: $a}) MATCH PATTERN UNWIND nodes(p) AS n RETURN n.id, count(*) AS x",
     *[
-        f"{start} MATCH PATTERN RETURN a.id, b.id, {best}(reduce(s = 0.1, e IN r | {body})) AS x"
-        for start in ("MATCH (a:N {id: $a})", "MATCH (b:N {id: $b})")
-        for best, body in (("min", "s + e.real + e.chance"), ("max", "s * e.chance / 3"))
+        f"MATCH {start} MATCH PATTERN RETURN {keys}, min(FOLD) AS x, max(FOLD) AS y"
+        for start in ("(a:N {id: $a})", "(b:N {id: $b})", "(a:N)")
+        for keys in ("a.id", "b.id")
     ],
     f"{ROUTE} RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE CONDITION RETURN {COST} AS v ORDER BY v LIMIT $k",
@@ -283,7 +282,7 @@ def _is_rounded(text):
 def recursive(rng):
     denied = privileges("TRAVERSE", labels=["Secret"], types=["S"], denied=True)
     restrictions = restrictions_of(privileges("ALL") | denied) if rng.random() < 0.2 else None
-    yield from drawn_graph(rng, count := rng.choice([5, 6, 7, 8, 12, 20]))
+    yield from drawn_graph(rng, count := rng.choice([6, 8, 12, 20]))
     questions = (
         drawn_question(rng, count, FOLDS, ["w", "w", "real", *WEIGHTS]) for _ in repeat(None)
     )

@@ -145,6 +145,7 @@ def test_rows_that_depend_on_each_other_are_logged_in_few_steps(job):
     assert len(graph.log[-1].steps) < 30
 
 
+@pytest.mark.undrawn
 def test_dependent_rows_do_not_each_scan_a_label_without_an_index():
     graph = Graph("UNWIND range(1, 5000) AS i CREATE (:N {id: i, version: -1})")
     graph.engine = _engine(True)
