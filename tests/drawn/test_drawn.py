@@ -18,7 +18,8 @@ from tests.drawn.thresholds import declared, sources
 @pytest.mark.extended
 def test_drawn_settings_change_no_answer(pytestconfig):
     """They run in their own process, because other tests keep chunks of the usual size."""
-    workloads = "queries pipelines counted columns batches recursive restricted referee"
+    # ``test_differential.py`` has recursive scripts, which take the longest.
+    workloads = "queries pipelines counted columns batches restricted referee"
     command = [sys.executable, "-m", "tests.drawn", "--seeds=1", *workloads.split()]
     subprocess.run(command, cwd=pytestconfig.rootpath, check=True)
 

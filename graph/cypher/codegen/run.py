@@ -31,7 +31,7 @@ __all__ = ["FIRST_STEPS", "FallbackError", "FunctionRun", "fall_back"]
 # The steps between deadline checks. The interval starts small and doubles, since a single step may
 # take long.
 FIRST_STEPS = 16
-_STEPS_AT_ONCE_MAX = 128  # drawn: 1..16
+_STEPS_AT_ONCE_MAX = 128
 # Allocating this many bytes counts as one step.
 _STEP_BYTES = 512
 # The steps charged for each budget check by an operator or a function.
