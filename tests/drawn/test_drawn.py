@@ -1,4 +1,4 @@
-"""A few seeds of each workload, and the means of drawing. ``make drawn`` runs many seeds."""
+"""One seed of each quick workload, and the means of drawing. ``make drawn`` runs many seeds."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from tests.drawn.thresholds import declared, sources
 @pytest.mark.extended
 def test_drawn_settings_change_no_answer(pytestconfig):
     """They run in their own process, because other tests keep chunks of the usual size."""
-    # ``test_differential.py`` has recursive scripts, which take the longest.
-    workloads = "queries pipelines counted columns batches restricted referee"
+    # ``test_differential.py`` has recursive scripts, and the referee has a deadline.
+    workloads = "queries pipelines counted columns batches restricted"
     command = [sys.executable, "-m", "tests.drawn", "--seeds=1", *workloads.split()]
     subprocess.run(command, cwd=pytestconfig.rootpath, check=True)
 

@@ -55,7 +55,8 @@ def _referee(seed, settings, case=None):
         (database := Embedded(Engine.code_generation)).load(graph)
         for text, expected in zip(texts, answers, strict=True):
             found = database.ask(text)
-            if difference(found, expected, text.endswith(ORDERED)) not in _SAME:
+            kind = difference(found, expected, text.endswith(ORDERED))
+            if kind not in _SAME and "notifications" not in kind:  # some describe the plan
                 raise Difference(f"{text}\n  expected {expected}\n  found {found}", text)
     return Counter(compared=len(texts))
 
