@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from itertools import pairwise, repeat
+from itertools import cycle, pairwise, repeat
 from typing import Any
 
 import numpy as np
@@ -134,7 +134,8 @@ class UpdateItems:
     def _apply(self, execution: Execution, chunk: Chunk) -> None:
         writer = writer_of(execution)
         if chunk.length > 1 and self._may_overwrite_each_other() and self._has_repeats(chunk):
-            for part in slices(chunk, execution.chunk_rows):
+            replaces = any(step.action == "replace" for step in self.steps)
+            for part in [chunk] if replaces else slices(chunk, execution.chunk_rows):
                 writer.update(_in_row_order(self.steps, part, execution))
             return
         pending, is_given = writer.new_step(), execution.context.may_hold_entities(self.parameters)
@@ -374,15 +375,38 @@ def _in_row_order(steps: tuple[UpdateStep, ...], chunk: Chunk, execution: Execut
         maps = [values for row in zip(*by_item, strict=True) for values in row]
         owners = ids.repeat(len(setting))
         if any(replaces := [step.action == "replace" for step in setting]):
-            held = _keys_by_entity(kind, distinct(ids), execution)
-            for place, owner in enumerate(owners.tolist()):
-                values = maps[place]
-                if replaces[place % len(setting)]:
-                    maps[place] = {**dict.fromkeys(held.pop(owner, ())), **values}
-                held[owner].update(values)
+            changes = zip(owners.tolist(), cycle(replaces), maps)
+            net = _net_changes(changes, _keys_by_entity(kind, distinct(ids), execution), execution)
+            owners, maps = np.fromiter(net, np.int64), [*net.values()]
         for key, places, column in columns_by_key(maps):
             _set(pending, kind, owners[places], key, column)
     return pending
+
+
+def _net_changes(
+    changes: Iterator[tuple[int, bool, Mapping[str, Any]]],
+    stored_keys: dict[int, dict[str, Any]],
+    execution: Execution,
+) -> dict[int, dict[str, Any]]:
+    """Fold changes (entity, whether it replaces all, values) into one map for each entity.
+
+    A value that a later row replaces is counted, but not written, so it need not be storable.
+    """
+    net: dict[int, dict[str, Any]] = defaultdict(dict)
+    keys = defaultdict(set, {owner: set(some) for owner, some in stored_keys.items()})
+    count = 0
+    for number, (owner, replaces, values) in enumerate(changes):
+        if number % execution.chunk_rows == 0:
+            execution.budget.check()
+        written = {key for key, value in values.items() if value is not None}
+        kept = set() if replaces else keys[owner].difference(values)
+        count += len(written | keys[owner]) - len(kept)
+        keys[owner] = kept | written
+        net[owner] = {**(stored_keys if replaces else net)[owner], **values}
+    # Applying the result counts each key that an entity has before or afterwards.
+    count -= sum(len(keys[owner].union(stored_keys[owner])) for owner in net)
+    writer_of(execution).counters.properties_set += count
+    return net
 
 
 def _keys_by_entity(kind: Kind, ids: IntArray, execution: Execution) -> dict[int, dict[str, Any]]:
@@ -396,7 +420,7 @@ def _keys_by_entity(kind: Kind, ids: IntArray, execution: Execution) -> dict[int
 def _maps(step: UpdateStep, chunk: Chunk, execution: Execution) -> list[Mapping[str, Any]]:
     """Evaluate an item to a map of the properties that it sets, for each row."""
     assert step.value is not None
-    vector = step.value.evaluate(chunk, execution.context)
+    vector = _values(step.value, chunk, execution)
     if step.action in ("merge", "replace"):
         return maps_of(vector, execution.context.root)
     keys = np.full(chunk.length, step.key, object)

@@ -228,3 +228,11 @@ def test_date_times_of_a_batch_are_found_in_an_index_one_by_one(zone):
     graph.root = graph.replayed()
     for text in texts[::25]:
         assert graph.column("MATCH (n:N {at: datetime($t)}) RETURN n.text", t=text) == [text]
+
+
+def test_a_map_that_a_later_row_replaces_need_not_be_storable():
+    graph = Graph("CREATE (:N {old: 1})", chunk_rows=2)
+    rows = [{"nested": {"a": 1}}, {"a": 1}, {"a": 2, "b": None}]
+    result = graph.result("MATCH (n) UNWIND $rows AS x SET n = x", {"rows": rows})
+    assert result.counters.properties_set == 5
+    assert graph.value("MATCH (n) RETURN properties(n)") == {"a": 2}
