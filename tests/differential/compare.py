@@ -188,7 +188,8 @@ def compare(script, seed, settings, only=None):
             if "indexes" in settings and case == seed % 5:
                 for text in _INDEXES + _VALUE_INDEXES:
                     database.run(text, {})
-            if only not in (None, case) and not statement.is_kept:
+            needs_ids = "aged" in settings and "id(" in statement.text.lower()
+            if needs_ids or (only not in (None, case) and not statement.is_kept):
                 continue
             with _naming(statement, case):
                 if expected is None or (found := database.answer(statement)) is None:

@@ -34,12 +34,14 @@ _TESTS = next(folder for folder in Path(__file__).parents if folder.name == "tes
 _SAME = ("", "order in lists", "last digits")
 
 
-def _without(settings, *names):
-    return {name: value for name, value in settings.items() if name not in names}
+def _without(settings, *prefixes):
+    return {name: value for name, value in settings.items() if not name.startswith(prefixes)}
 
 
 def _restricted(seed, settings, case=None):
-    with applied(_without(settings, "spilling", "aged")):
+    # It also compares plans, which agree only while each sample is the whole graph.
+    samples = ("statistics", "restricted.estimates", "cypher.planner.samples")
+    with applied(_without(settings, "spilling", "aged", *samples)):
         return restricted.check_seed(seed, given_texts=[case] if case else ())
 
 
