@@ -26,6 +26,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from rayft.graph.privileges import Restrictions
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values import Node, Path, Relationship
@@ -201,6 +202,7 @@ def compare(script, seed, settings, only=None):
                     raise Difference(f"  plain: {expected!r:.500}\n  drawn: {found!r:.500}")
                 elif not statement.is_kept:
                     kinds["with rows" if found else "empty"] += 1
+        assert digest(read_snapshot(write_snapshot(database.root))) == digest(database.root)
     return kinds
 
 
