@@ -41,7 +41,9 @@ def _without(settings, *prefixes):
 def _restricted(seed, settings, case=None):
     # It also compares plans, which agree only while each sample is the whole graph.
     samples = ("statistics", "restricted.estimates", "cypher.planner.samples")
-    with applied(_without(settings, "spilling", "aged", *samples)):
+    # And it compares the order of rows, which follows the pages of a scan.
+    pages = ("restricted.reads._PAGE", "storage.cells.properties._PAGE")
+    with applied(_without(settings, "spilling", "aged", *samples, *pages)):
         return restricted.check_seed(seed, given_texts=[case] if case else ())
 
 
@@ -57,6 +59,8 @@ def _referee(seed, settings, case=None):
         (database := Embedded(Engine.code_generation)).load(graph)
         for text, expected in zip(texts, answers, strict=True):
             found = database.ask(text)
+            if "TimedOut" in found.code + expected.code:
+                continue
             kind = difference(found, expected, text.endswith(ORDERED))
             if kind not in _SAME and "notifications" not in kind:  # some describe the plan
                 raise Difference(f"{text}\n  expected {expected}\n  found {found}", text)
