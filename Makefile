@@ -30,7 +30,7 @@ fix:  ## format the code, and repair what the linter can
 	$(PYTHON) -m ruff format .
 
 reference:  ## generate the manual's pages on commands, functions, the Python API and error codes
-	$(PYTHON) -m tests.manual.reference
+	$(PYTHON) -m tests.project.manual.reference
 
 site:  ## build the manual as a site with search, in build/site
 	mkdir -p build/pages
@@ -39,13 +39,13 @@ site:  ## build the manual as a site with search, in build/site
 test:  ## run the tests of CI, including those that start real clusters
 	$(PYTHON) -m pytest -q -n 3 -m "not slow"
 
-# The README's tests on Linux, under an imitation of macOS (tests/macos). As there, a process may open
+# The README's tests on Linux, under an imitation of macOS (tests/support/macos). As there, a process may open
 # 256 files, and TMPDIR has 48 characters and leads through a link. TESTS: arguments for pytest.
 TESTS ?= -n 3
 macos:
 	top=$$(mktemp -d /tmp/macos-XXXXXXXXXXXXXXXXXXXXXXXXXXXXXXX) && trap 'rm -rf $$top' EXIT && \
 	mkdir -p $$top/private/var/T && ln -s private/var $$top/var && ulimit -S -n 256 && \
-	TMPDIR=$$top/var/T/ PYTHONPATH=$(CURDIR)/tests/macos $(PYTHON) -m pytest -q --assert=plain $(TESTS)
+	TMPDIR=$$top/var/T/ PYTHONPATH=$(CURDIR)/tests/support/macos $(PYTHON) -m pytest -q --assert=plain $(TESTS)
 
 slow: libraries  ## run the tests that take too long for CI
 	# What some examples want besides.
@@ -53,7 +53,7 @@ slow: libraries  ## run the tests that take too long for CI
 	$(PYTHON) -m pip install -q s3fs 'moto[s3]' flask flask-cors
 	LIBRARIES=$(LIBRARIES) $(PYTHON) -m pytest -m slow
 
-# Libraries that tests/cluster/test_libraries.py runs on Rayft, in an environment of their own.
+# Libraries that tests/system/cluster/test_libraries.py runs on Rayft, in an environment of their own.
 LIBRARIES ?= $(CURDIR)/build/libraries
 libraries:
 	$(PYTHON) -m venv $(LIBRARIES)
@@ -69,26 +69,26 @@ libraries:
 			--python $(LIBRARIES)/graphdatascience-$$major/bin/python "graphdatascience==$$major.*" || exit 1; \
 	done
 	npm install --silent --prefix $(LIBRARIES) @neo4j/graphql@7 graphql@16 neo4j-driver@5
-	! command -v mvn || mvn -q -B -f tests/cluster/libraries/pom.xml \
+	! command -v mvn || mvn -q -B -f tests/system/cluster/libraries/pom.xml \
 		dependency:copy-dependencies -DoutputDirectory=$(LIBRARIES)/java
 
 drawn: SECONDS = 600
 drawn:  ## compare answers under drawn thresholds and states of the storage, for SECONDS from seed FIRST
-	$(PYTHON) -m tests.drawn --seconds $(SECONDS) --first $(FIRST)
+	$(PYTHON) -m tests.queries.drawn --seconds $(SECONDS) --first $(FIRST)
 
 # Generated statements on this version and on the last two releases: none may start to fail, change
 # its answer, or become three times slower.
 regression:
-	$(PYTHON) -m tests.regression
+	$(PYTHON) -m tests.queries.regression
 
 # Random transactions with random privileges, beside an administrator's without the hidden data.
 restricted:
-	$(PYTHON) -m tests.differential.restricted --seeds 500
+	$(PYTHON) -m tests.queries.differential.restricted --seeds 500
 
 # The whole TCK, by the operators and by generated functions.
 tck:
-	$(PYTHON) -m tests.tck
-	$(PYTHON) -m tests.tck --generated
+	$(PYTHON) -m tests.queries.tck
+	$(PYTHON) -m tests.queries.tck --generated
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=
@@ -97,73 +97,73 @@ STATEMENTS ?= 5000
 VALUES ?= 100000
 SEED ?= 1
 referee:
-	$(PYTHON) -m tests.referee --neo4j "$(NEO4J)" --seed $(SEED) --statements $(STATEMENTS) \
+	$(PYTHON) -m tests.queries.referee --neo4j "$(NEO4J)" --seed $(SEED) --statements $(STATEMENTS) \
 	    --values $(VALUES)
 
 fuzz:
-	$(PYTHON) -m tests.fuzz --count 100000
+	$(PYTHON) -m tests.queries.fuzz --count 100000
 
 # What no driver would say to a gateway, for SECONDS.
 fuzz-bolt:
-	$(PYTHON) -m tests.fuzz.bolt --seconds $(SECONDS)
+	$(PYTHON) -m tests.queries.fuzz.bolt --seconds $(SECONDS)
 
 # Every scenario with every driver, and the table in bolt/README.md.
 conformance:
-	$(PYTHON) -m tests.bolt.conformance --table
+	$(PYTHON) -m tests.system.conformance --table
 
 # The whole server over a simulated network, disk and clock. SEEDS: how many; FIRST: the first one.
 SEEDS ?= 200
 FIRST ?= 0
 JOBS ?= 2
 simulate:
-	@$(PYTHON) -m tests.simulation --seeds $(SEEDS) --first $(FIRST) --jobs $(JOBS) $(WITNESS)
+	@$(PYTHON) -m tests.servers.simulation --seeds $(SEEDS) --first $(FIRST) --jobs $(JOBS) $(WITNESS)
 
 # All features together against a plain model, for SEEDS lives of a cluster.
 life:
-	$(PYTHON) -m tests.life --seeds $(SEEDS) --first $(FIRST)
+	$(PYTHON) -m tests.servers.life --seeds $(SEEDS) --first $(FIRST)
 
 # Known bugs, put in one at a time: the simulator must find each within 200 seeds, and so must
 # the test of a whole life find its own.
 mutations:
-	$(PYTHON) -m tests.simulation.mutations --seeds 200
-	$(PYTHON) -m tests.life.mutations
+	$(PYTHON) -m tests.servers.simulation.mutations --seeds 200
+	$(PYTHON) -m tests.servers.life.mutations
 
 # Real processes, real faults: every workload with every fault. As root, faults of networks too.
 nemesis:
-	$(PYTHON) -m tests.nemesis --all --seconds $(SECONDS)
+	$(PYTHON) -m tests.system.nemesis --all --seconds $(SECONDS)
 
 # One cluster at work for hours: does it keep what it holds within bounds?
 HOURS ?= 7
 soak: churn
-	$(PYTHON) -m tests.nemesis.soak --hours $(HOURS)
+	$(PYTHON) -m tests.system.nemesis.soak --hours $(HOURS)
 
 # Everything that can be replaced is, at a constant size: does a cluster grow or slow down with age?
 churn:
-	$(PYTHON) -m tests.nemesis.churn --hours $(HOURS)
+	$(PYTHON) -m tests.system.nemesis.churn --hours $(HOURS)
 
 # Small clients beside clients that ask too much, under a cap on memory: does any server suffer?
 NODES ?= 1000000
 CAP_MIB ?= 2000
 CHURN_SECONDS ?= 3600
 bad-neighbours:
-	$(PYTHON) -m tests.nemesis.bad_neighbours --nodes $(NODES) --cap-mib $(CAP_MIB) \
+	$(PYTHON) -m tests.system.nemesis.bad_neighbours --nodes $(NODES) --cap-mib $(CAP_MIB) \
 	    --churn-seconds $(CHURN_SECONDS)
 
 # Whole hosts, made of namespaces, lose power, cables and processes under load. Root; hours for all.
 FAULTS ?= leader-power leader-cable server raylet
 hosts:
-	$(PYTHON) -m tests.hosts $(FAULTS)
+	$(PYTHON) -m tests.system.hosts $(FAULTS)
 
 # Each view of the web page with 3,500 nodes, in both themes and at three widths: build/screenshots/.
 screenshots:
-	$(PYTHON) -m tests.gateway.screenshots
+	$(PYTHON) -m tests.servers.gateway.screenshots
 
 bench:  ## measure writes, reads and failover for docs/performance.md
 	$(PYTHON) benchmarks/load.py
 	$(PYTHON) benchmarks/failover.py
 
 lowest-ray-up:
-	rm -rf build/lowest && .ci/lowest-versions $(CURDIR)/build/lowest tests/hosts/test_ray_up.py
+	rm -rf build/lowest && .ci/lowest-versions $(CURDIR)/build/lowest tests/system/hosts/test_ray_up.py
 
 # A check that has passed on this commit leaves a file, and does not run again.
 PASSED = build/release/$(shell git rev-parse HEAD)

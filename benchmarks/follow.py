@@ -23,8 +23,8 @@ import psutil
 import psycopg
 
 import rayft
-from tests import sql_servers
-from tests.cluster.running import started_cluster
+from tests.support import sql_servers
+from tests.system.cluster.running import started_cluster
 
 SETUP = """
 ALTER TABLE pgbench_history REPLICA IDENTITY FULL;

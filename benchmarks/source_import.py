@@ -23,7 +23,7 @@ import pyarrow.csv
 import pyarrow.parquet
 
 import rayft
-from tests import sql_servers
+from tests.support import sql_servers
 
 SCHEMA = """
 CREATE TABLE customers (id bigint PRIMARY KEY, name text, born date);

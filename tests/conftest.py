@@ -45,7 +45,7 @@ if hasattr(providers, "_local_constants"):
     providers._get_local_constants = lambda: providers._local_constants
 
 # With ``--dist loadfile`` each file goes to one process; those of this folder go to the same one.
-ONE_DATABASE = "tests/cluster/one_database/"
+ONE_DATABASE = "tests/system/cluster/one_database/"
 
 # How long a test may go on after its timeout.
 GRACE_SECONDS = 30
@@ -54,18 +54,20 @@ STDERR = pytest.StashKey[int]()
 
 def pytest_addoption(parser):
     parser.addoption("--cores", type=int, help="use the defaults of a host with this many cores")
-    parser.addoption("--settings", type=json.loads, help="of the engine, as JSON (tests/drawn)")
+    parser.addoption(
+        "--settings", type=json.loads, help="of the engine, as JSON (tests/queries/drawn)"
+    )
 
 
 def pytest_configure(config):
     config.stash[STDERR] = os.dup(2)  # output is not captured yet
     if cores := config.getoption("cores"):
-        folder = Path(__file__).with_name("large_host")
+        folder = Path(__file__).parent / "support/large_host"
         paths = filter(None, [str(folder), os.environ.get("PYTHONPATH")])
         os.environ.update(RAYFT_TEST_CORES=str(cores), PYTHONPATH=os.pathsep.join(paths))
         runpy.run_path(str(folder / "sitecustomize.py"))
     if settings := config.getoption("settings"):
-        from tests.drawn.settings import applied
+        from tests.queries.drawn.settings import applied
 
         config.add_cleanup((stack := ExitStack()).close)
         stack.enter_context(applied(settings))

@@ -10,8 +10,8 @@ A pickle names each class by its module, and the first releases had the top-leve
 * All other old names are modules in ``rayft/former/``. ``loads`` reads stored functions with them,
   even if the user has a package of the same name.
 
-``tests/released/`` holds pickles of released versions. A new class that is sent between servers
-needs an entry here only when it moves to another module.
+``tests/project/released/`` holds pickles of released versions. A new class that is sent between
+servers needs an entry here only when it moves to another module.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from rayft.actors.database.gateway.connections.cohort import Cohort
 from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.rpc.requests import Request
 from rayft.bolt.packer import Packer
-from tests.make_request import Autocommit, is_autocommit
+from tests.support.make_request import Autocommit, is_autocommit
 
 HANDSHAKE = bytes.fromhex("6060b017 00000405 00000000 00000000 00000000")
 HELLO = (0x01, {"user_agent": "x/1"})

@@ -32,7 +32,7 @@ from rayft.actors.database.storage.data_directory import FORMAT_VERSION, ServerI
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.actors.raft.messages import PeerDown
 from rayft.actors.raft.ready import Role
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 GATEWAY = 7
 STEP_SECONDS = 0.05

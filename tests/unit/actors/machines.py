@@ -31,7 +31,7 @@ from rayft.actors.raft.ready import Role, SoftState
 from rayft.actors.raft.round_trip import QuorumRoundTrip
 from rayft.bolt.records import decode_messages
 from rayft.graph.engine import Engine
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 __all__ = ["GATEWAY", "Machines", "OneMachine", "metadata"]
 

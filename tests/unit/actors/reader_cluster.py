@@ -32,7 +32,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import pack
 from rayft.bolt.packstream import unpack
 from rayft.graph.engine import Engine
-from tests.make_request import make_request
+from tests.support.make_request import make_request
 
 _NUMBERS = count(1)
 

@@ -23,7 +23,7 @@ from rayft.actors.database.rpc.requests import Administer, Request, Statement
 from rayft.actors.database.statements.classification import classify
 from rayft.bolt.packer import Packer
 from rayft.bolt.records import decode_messages, decode_records
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 REPLICATION_TIMEOUT = 30.0
 AGES = 1e9

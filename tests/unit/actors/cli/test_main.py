@@ -16,7 +16,7 @@ from rayft.actors.cli.deployment import host_check
 from rayft.actors.cli.main import STARTED_ANEW, Shutdown, _patience_with_head, _supervise, main
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan, check, parse
-from tests.cluster.running import free_ports
+from tests.system.cluster.running import free_ports
 
 ROOT = Path(__file__).resolve().parents[4]
 

@@ -1,4 +1,4 @@
-"""Small programs under the imitation of macOS (``tests/macos``)."""
+"""Small programs under the imitation of macOS (``tests/support/macos``)."""
 
 import os
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-IMITATION = Path(__file__).parents[3] / "macos"
+IMITATION = Path(__file__).parents[3] / "support/macos"
 PROGRAMS = {
     "a send does not wait for a frozen peer": """
 import socket

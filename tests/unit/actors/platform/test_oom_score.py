@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.running import ROOT
+from tests.system.cluster.running import ROOT
 
 PARENT = """
 import subprocess, sys

@@ -14,7 +14,7 @@ import pytest
 from rayft.actors.platform import ray_patches
 from rayft.actors.platform.quiet_agent import DASHBOARD_PORTS, ENVIRONMENT_PORTS
 from rayft.actors.platform.ray_patches import with_quiet_agent
-from tests.cluster.running import eventually
+from tests.system.cluster.running import eventually
 
 PLATFORM = Path(ray_patches.__file__).parent
 IDLE = ["-I", "-S", str(PLATFORM / "quiet_agent.py"), "--idle", "/tmp/a b", "17"]

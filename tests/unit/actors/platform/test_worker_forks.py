@@ -14,7 +14,7 @@ import pytest
 import rayft.actors.platform
 from rayft.actors.platform.worker_forks import ForkServer
 from rayft.actors.platform.worker_start import worker_command
-from tests.cluster.running import eventually
+from tests.system.cluster.running import eventually
 
 START = Path(rayft.actors.platform.__file__).parent / "worker_start.py"
 STARTS_AND_ENDS = """

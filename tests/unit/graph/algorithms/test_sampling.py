@@ -14,7 +14,7 @@ from rayft.graph.algorithms.sampling import random_walks, sample_neighbourhoods
 from rayft.graph.errors import CypherArgumentError, LimitError
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.restricted.view import restricted
-from tests.unit.graph.engine.engine_support import Graph
+from tests.unit.graph.engine_support import Graph
 
 UNLIMITED = SimpleNamespace(check=lambda: None, charge=lambda size: None, expect=lambda size: None)
 NODES, LABELLED = 120, 100

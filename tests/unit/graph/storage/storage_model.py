@@ -27,7 +27,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
 )
 from rayft.graph.values.vector import Vector
-from tests.checkers.integrity import tuple_key
+from tests.support.checkers.integrity import tuple_key
 
 
 @dataclass

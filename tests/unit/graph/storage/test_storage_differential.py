@@ -23,7 +23,6 @@ from hypothesis.stateful import (
     multiple,
     rule,
 )
-from storage_model import Model, assert_same
 
 from rayft.graph.branches.diff import diff
 from rayft.graph.errors import ConflictError, ConstraintError
@@ -36,8 +35,9 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.storage.writes.repacking import pack_chunks
 from rayft.graph.values.vector import Vector
-from tests.block_store import BlockStore
-from tests.drawn.thresholds import change, drawn
+from tests.queries.drawn.thresholds import change, drawn
+from tests.support.block_store import BlockStore
+from tests.unit.graph.storage.storage_model import Model, assert_same
 
 VALUES = st.one_of(
     st.none(),

@@ -9,7 +9,6 @@ from collections.abc import Iterator
 import numpy as np
 import pytest
 import zstandard
-from storage_model import same
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage import snapshot
@@ -19,6 +18,7 @@ from rayft.graph.storage.snapshot import VERSION, read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
+from tests.unit.graph.storage.storage_model import same
 
 
 def sample(nodes: int = 9000, *, plain: bool = False) -> Root:

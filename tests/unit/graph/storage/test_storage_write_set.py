@@ -7,7 +7,6 @@ from typing import Any
 
 import numpy as np
 import pytest
-from storage_model import same
 
 from rayft.graph.errors import (
     CorruptionError,
@@ -30,6 +29,7 @@ from rayft.graph.storage.write_set_codec import (
 )
 from rayft.graph.storage.writes.conflict_keys import conflict_keys, opposite
 from rayft.graph.values.vector import Kind, Vector
+from tests.unit.graph.storage.storage_model import same
 
 
 def everything() -> WriteSet:

@@ -19,7 +19,7 @@ from rayft.graph.traversal.layouts import Way
 from rayft.graph.traversal.network import Network
 from rayft.graph.traversal.numbering import NodeNumbers
 from rayft.graph.traversal.stored import StepRules, StoredNetwork
-from tests.unit.graph.engine.engine_support import Graph
+from tests.unit.graph.engine_support import Graph
 from tests.unit.graph.traversal.search_methods import METHODS, forced
 
 WAYS = [

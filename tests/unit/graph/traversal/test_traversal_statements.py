@@ -23,7 +23,7 @@ from rayft.graph.storage.store import IdAllocator
 from rayft.graph.traversal import breadth, compiled, stored, subgraph
 from rayft.graph.traversal.layouts import Way, layout_of
 from rayft.graph.traversal.limits import HeldMemory
-from tests.unit.graph.engine.engine_support import Graph, plain
+from tests.unit.graph.engine_support import Graph, plain
 from tests.unit.graph.traversal.search_methods import METHODS, forced
 
 ENDS = "MATCH (a:N {i: 0}), (b:N {i: $last}) "

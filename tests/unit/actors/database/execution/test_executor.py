@@ -20,7 +20,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.records import decode_records
 from rayft.graph.cypher.codegen import policy
 from rayft.graph.storage.cells.chunked import Chunked
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 READ = "MATCH (n:N {id: 1}) RETURN n.count"
 INCREMENT = "MATCH (n:N {id: 1}) SET n.count = n.count + 1 RETURN n.count"

@@ -14,7 +14,7 @@ from rayft.actors.database.rpc.requests import Cancel, Commit, Pull, Terminate
 from rayft.actors.database.statements.query_totals import COLUMNS, query_id, summed_rows
 from rayft.actors.database.statements.transaction_rows import transaction_name
 from rayft.graph.cypher.parser.masking import ALL_LITERALS, masked_text
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 USERS = """
 UNWIND range(1, 2000) AS i

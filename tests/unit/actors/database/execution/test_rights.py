@@ -21,7 +21,7 @@ from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 HASH = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA"
 ADA, BOB, EVE, KAY, OLD, NEW = range(10, 16)

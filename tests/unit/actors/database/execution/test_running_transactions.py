@@ -31,7 +31,7 @@ from rayft.actors.raft.ready import Role, SoftState
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 FOREVER = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b "
 

@@ -45,7 +45,7 @@ from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import CorruptionError, GraphError, LimitError
 from rayft.graph.library.procedures.user_functions import user_procedure
 from rayft.graph.storage.store import Root
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 FACTOR = 3
 

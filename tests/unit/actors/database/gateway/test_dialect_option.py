@@ -15,8 +15,8 @@ from rayft.actors.database.rpc.requests import ANY_STALENESS, ChangeDatabases
 from rayft.actors.launch.options import parse
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
-from tests.life.site import PASSWORD, Site
-from tests.make_request import Autocommit, make_request
+from tests.servers.life.site import PASSWORD, Site
+from tests.support.make_request import Autocommit, make_request
 
 TIE = "RETURN round(-1.5)"
 MEANINGS = {-1.0: "neo4j", -2.0: "memgraph"}

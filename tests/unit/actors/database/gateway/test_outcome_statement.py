@@ -16,7 +16,7 @@ from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Settle
 from rayft.actors.database.statements.classification import classify
 from rayft.bolt import status as codes
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 
 def transaction_name(extra: dict[str, Any]) -> bytes:

@@ -20,7 +20,7 @@ from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.database import Standby
-from tests.life.site import PASSWORD, Site
+from tests.servers.life.site import PASSWORD, Site
 
 AUDIT = "COMMIT EXECUTE UNWIND createdVertices AS v CREATE (:Audit {of: v.id})"
 BEFORE = f"CREATE TRIGGER before ON () CREATE BEFORE {AUDIT}"

@@ -11,8 +11,12 @@ import rayft
 from rayft.actors.base import formats
 from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.database.gateway.connections.metrics import Metrics
-from tests.gateway.running import eventually
-from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site, started_site
+from tests.servers.gateway.running import eventually
+from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
+    FORBIDDEN,
+    Site,
+    started_site,
+)
 
 COMMANDS = ("ENABLE TTL EVERY '1h'", "SHOW TTL", "STOP TTL", "DISABLE TTL")
 COUNT = "MATCH (n:TTL) RETURN count(n) AS count"

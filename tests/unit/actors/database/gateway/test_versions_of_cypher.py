@@ -5,7 +5,7 @@ from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
 from rayft.actors.database.execution.query_settings import QuerySettings
-from tests.cluster.running import eventually
+from tests.system.cluster.running import eventually
 
 ALTER = "ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER "
 LANGUAGE = "SHOW DATABASE neo4j YIELD defaultLanguage RETURN DISTINCT defaultLanguage"

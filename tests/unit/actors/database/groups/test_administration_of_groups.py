@@ -12,7 +12,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.gateway.cluster import publishing
-from tests.cluster.running import eventually
+from tests.system.cluster.running import eventually
 
 pytestmark = pytest.mark.extended
 

@@ -21,7 +21,7 @@ from rayft.actors.database.rpc.replies import Status
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.statements import division
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 NODES = 600
 ALL = "CYPHER runtime=parallel "

@@ -41,8 +41,8 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.codegen.policy import Generated
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
-from tests.life.disks import damaged_places
-from tests.make_request import Autocommit, make_request
+from tests.servers.life.disks import damaged_places
+from tests.support.make_request import Autocommit, make_request
 
 MIB = 2**20
 COUNT = "MATCH (n:N) RETURN count(n)"

@@ -35,7 +35,7 @@ from rayft.actors.raft.messages import Applied, PeerDown, Persisted, Tick
 from rayft.actors.raft.ready import Restored, Role
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-from tests.make_request import make_request
+from tests.support.make_request import make_request
 
 CLUSTER = "0123456789abcdef" * 2
 STEP_MS = 50

@@ -8,7 +8,7 @@ from little_cluster import LittleCluster
 from rayft.actors.base import limits
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Begin
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 SIBLINGS = limits.GROUP_COMMIT_SIBLINGS_MIN
 

@@ -15,7 +15,7 @@ from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Status
 from rayft.bolt.messages import Success
 from rayft.bolt.records import decode_messages
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 UNKNOWN = "Neo.DatabaseError.Transaction.TransactionCommitFailed"
 LEADER_SWITCH = "Neo.TransientError.Transaction.LeaderSwitch"

@@ -8,7 +8,7 @@ from little_cluster import GATEWAY, LittleCluster
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.bolt.messages import Record
 from rayft.bolt.records import decode_messages
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 QUERY = "MATCH (n) RETURN count(n)"
 

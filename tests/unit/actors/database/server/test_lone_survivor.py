@@ -17,7 +17,7 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS
 from rayft.bolt.messages import Record
 from rayft.bolt.records import decode_messages
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 
 def local_read(cluster: LittleCluster, server: Server) -> Reply:

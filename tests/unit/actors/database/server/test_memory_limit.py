@@ -36,8 +36,8 @@ from rayft.bolt.packstream import unpack
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cells.stored_values import DECODED
-from tests.checkers.integrity import check_integrity
-from tests.make_request import Autocommit
+from tests.support.checkers.integrity import check_integrity
+from tests.support.make_request import Autocommit
 
 MIB = 2**20
 LIMIT = 100 * MIB

@@ -16,9 +16,9 @@ from little_cluster import LittleCluster
 
 from rayft.graph.storage.digest import quick_digest
 from rayft.graph.storage.store import Root
-from tests.simulation.disk import SimulatedDisk
+from tests.servers.simulation.disk import SimulatedDisk
 
-ARCHIVE = Path(__file__).parents[4] / "released/4560a8f/tenants.tar.xz"
+ARCHIVE = Path(__file__).parents[4] / "project/released/4560a8f/tenants.tar.xz"
 # For each state: the number of relationship ends, a hash of its adjacency lists, and its digest.
 Contents = dict[str, tuple[int, int, bytes]]
 

@@ -18,7 +18,7 @@ from rayft.actors.raft.messages import Tick
 from rayft.actors.raft.ready import Role
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.storage.digest import digest
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 FULL = 1 << 20
 

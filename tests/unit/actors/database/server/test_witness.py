@@ -18,7 +18,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.messages import Record
 from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_messages
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 
 def add_witness(cluster: LittleCluster) -> Server:

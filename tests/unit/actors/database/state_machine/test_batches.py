@@ -25,7 +25,7 @@ from rayft.actors.database.rpc.requests import (
 from rayft.actors.database.statements.transaction_rows import ENDED
 from rayft.bolt.records import decode_messages
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 CREATE = "UNWIND range(1, 5) AS x CALL (x) { CREATE (:N {v: x}) } IN TRANSACTIONS OF 2 ROWS"
 

@@ -15,7 +15,7 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 _SCHEMA = (
     "CREATE CONSTRAINT FOR (n:User) REQUIRE n.id IS UNIQUE",

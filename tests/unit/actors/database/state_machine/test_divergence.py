@@ -29,7 +29,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.nested.float_lists import FloatLists
 from rayft.graph.values.vector import Vector
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 SETTINGS = {"digest_entries": 10, "digest_seconds": 1.0}
 

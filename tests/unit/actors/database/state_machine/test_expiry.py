@@ -17,7 +17,7 @@ from rayft.actors.database.storage.backup_file import LogPlace, write_graph
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
-from tests.unit.actors.database.state_machine.test_branches import TRIAL, Branches, rows
+from tests.unit.actors.database.state_machine.forks.test_branches import TRIAL, Branches, rows
 from tests.unit.actors.database.state_machine.test_many_databases import NAMES, code, values
 
 LATER = "(timestamp() + 3600000) * 1000"  # in an hour

@@ -23,7 +23,7 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.bolt.records import decode_messages
 from rayft.graph.storage.digest import digest
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 REPLACE = c.IfTaken.REPLACE
 NAMES = "MATCH (n) RETURN n.name ORDER BY n.name"

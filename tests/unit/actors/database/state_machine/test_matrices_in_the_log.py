@@ -11,7 +11,7 @@ from rayft.actors.database.databases.changes import AlterDatabase
 from rayft.actors.database.past import past
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.write_set_codec import has_matrices
-from tests.unit.actors.database.state_machine.test_branches import Branches
+from tests.unit.actors.database.state_machine.forks.test_branches import Branches
 from tests.unit.actors.database.state_machine.test_many_databases import values
 
 WRITE = "UNWIND range(1, 300) AS i CREATE (:E {i: i, e: [n IN range(1, 8) | i * n / 2.0]})"

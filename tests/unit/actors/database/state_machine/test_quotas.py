@@ -17,7 +17,7 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.branches.own_size import measured_bytes
 from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.errors import CorruptionError
-from tests.unit.actors.database.state_machine.test_branches import Branches
+from tests.unit.actors.database.state_machine.forks.test_branches import Branches
 from tests.unit.actors.database.state_machine.test_many_databases import code, values
 
 LIMIT = 2**18

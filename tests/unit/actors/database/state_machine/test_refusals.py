@@ -17,7 +17,7 @@ from rayft.actors.database.state_machine.events import WriteProposal
 from rayft.actors.database.state_machine.replica import Speculation
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
-from tests.make_request import Autocommit, make_request
+from tests.support.make_request import Autocommit, make_request
 
 OVERLOADED, NOT_LEADER = RefusalReason.OVERLOADED, RefusalReason.NOT_LEADER
 

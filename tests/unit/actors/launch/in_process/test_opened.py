@@ -31,7 +31,7 @@ from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
 from rayft.actors.launch.in_process.server import InProcessServer
 from rayft.actors.launch.options import parse, plan_launch
 from rayft.actors.platform.process_memory import MeasuredMemory
-from tests.cluster.running import eventually
+from tests.system.cluster.running import eventually
 
 
 def count(db: rayft.Database) -> int:

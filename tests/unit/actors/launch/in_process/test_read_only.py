@@ -15,7 +15,7 @@ from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.graph.storage.digest import digest
 
-RELEASED = Path(__file__).parents[4] / "released"
+RELEASED = Path(__file__).parents[4] / "project/released"
 
 
 def files(root):

@@ -28,7 +28,7 @@ from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.schedule import BackupSchedule
 
 Capture = pytest.CaptureFixture[str]
-RELEASED = Path(__file__).parents[4] / "released"
+RELEASED = Path(__file__).parents[4] / "project/released"
 DROP = "DROP DATABASE $name CASCADE ALIASES"
 SHOWN = (
     "SHOW DATABASES YIELD name, aliases, access, requestedStatus, defaultLanguage, options "

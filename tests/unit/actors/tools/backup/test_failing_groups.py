@@ -31,7 +31,7 @@ from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.graph.cypher.syntax.commands import TransferTo
 from rayft.graph.errors import GraphError
-from tests.cluster.running import eventually
+from tests.system.cluster.running import eventually
 
 # ruff: noqa: F811  # the fixtures
 pytestmark = pytest.mark.extended

@@ -11,7 +11,7 @@ from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.take_over import take_over
-from tests.life.site import ADMINISTRATOR, PASSWORD
+from tests.servers.life.site import ADMINISTRATOR, PASSWORD
 from tests.unit.actors.tools.backup import test_tools_on_groups as groups
 
 pytestmark = pytest.mark.extended

@@ -31,7 +31,7 @@ from rayft.actors.tools.backup.schedule import BackupSchedule
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.take_over import take_over
-from tests.life.site import ADMINISTRATOR, PASSWORD, Site
+from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
 Capture = pytest.CaptureFixture[str]
 NAMES = "neo4j", "one", "two"  # by group

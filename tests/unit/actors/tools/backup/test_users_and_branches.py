@@ -23,7 +23,7 @@ from rayft.actors.database.auth.saved_access import encode_access
 from rayft.actors.database.auth.users import User, UserChange, Users
 from rayft.actors.database.databases.directory import DatabaseDirectory
 from rayft.actors.tools.backup.schedule import BackupSchedule
-from tests.life.site import ADMINISTRATOR, PASSWORD, Site
+from tests.servers.life.site import ADMINISTRATOR, PASSWORD, Site
 
 Capture = pytest.CaptureFixture[str]
 GUIDE = Path(__file__).parents[5] / "docs/guides/backup.md"

@@ -15,13 +15,13 @@ from pathlib import Path
 
 import pytest
 from bolt_cluster import BoltCluster
-from both_kinds import Servers, new_handle
 
 import rayft
 from rayft.actors.cli.shell.command import shell
 from rayft.actors.cli.shell.completion import read_schema, suggestions
 from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
+from tests.unit.actors.tools.client.both_kinds import Servers, new_handle
 
 ROOT = Path(__file__).parents[5]
 

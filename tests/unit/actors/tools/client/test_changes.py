@@ -6,9 +6,9 @@ import asyncio
 from collections.abc import Iterator
 
 import pytest
-from both_kinds import KINDS, Servers, new_handle, started
 
 import rayft
+from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
 ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment 'DIFF'"
 

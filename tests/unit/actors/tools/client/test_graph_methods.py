@@ -10,9 +10,9 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from both_kinds import KINDS, Servers, new_handle, started
 
 import rayft
+from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
 SHOP = """\ufeff// a comment; with a semicolon
 CREATE CONSTRAINT one FOR (c:Customer) REQUIRE c.name IS UNIQUE;

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 from bolt_cluster import BoltCluster
-from both_kinds import KINDS, Servers, new_handle, started
 
 import rayft
 from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost
+from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
 
 @pytest.fixture(scope="module", params=KINDS)

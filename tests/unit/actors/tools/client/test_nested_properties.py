@@ -17,7 +17,7 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.requests import ChangeDatabases
 from rayft.actors.tools.backup.upload import Uploader
 from rayft.graph.cypher.syntax.literals import shown
-from tests.make_request import Autocommit
+from tests.support.make_request import Autocommit
 
 ADDRESS = {"city": "Split", "lines": [["a", 1], None, 2.5], "more": {"none": None}}
 REMEDY = "SET OPTION nestedProperties true"

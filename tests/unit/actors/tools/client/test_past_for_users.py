@@ -10,7 +10,6 @@ from pathlib import Path
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster
-from both_kinds import KINDS, Servers, new_handle, started
 from neo4j.exceptions import ClientError
 
 import rayft
@@ -19,7 +18,8 @@ from rayft.actors.cli.shell.command import shell
 from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site
+from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import FORBIDDEN, Site
+from tests.unit.actors.tools.client.both_kinds import KINDS, Servers, new_handle, started
 
 NAMES = "MATCH (n) RETURN n.name ORDER BY n.name"
 

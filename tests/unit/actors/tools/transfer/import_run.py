@@ -8,9 +8,9 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from graph_stand_in import Graph
 
 from rayft.actors.cli.transfer import import_command
+from tests.unit.actors.tools.transfer.graph_stand_in import Graph
 
 
 class Command:

@@ -13,7 +13,6 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 import pytest
-from graph_stand_in import sources_in
 from neo4j.spatial import WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
@@ -26,6 +25,7 @@ from rayft.actors.tools.transfer.row_files import write_rows
 from rayft.actors.tools.transfer.tables import parquet_files, parquet_rows
 from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
+from tests.unit.actors.tools.transfer.graph_stand_in import sources_in
 
 PROPERTIES: dict[str, Any] = {
     "formula": "=1+1",

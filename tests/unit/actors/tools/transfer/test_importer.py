@@ -6,7 +6,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from graph_stand_in import Crash, Graph, sources_in
 from neo4j.exceptions import ClientError
 
 from rayft.actors.tools.transfer.cluster import ImportStopped
@@ -16,6 +15,7 @@ from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.tools.transfer.unfinished import undo_all, unfinished
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from tests.unit.actors.tools.transfer.graph_stand_in import Crash, Graph, sources_in
 
 
 @pytest.fixture

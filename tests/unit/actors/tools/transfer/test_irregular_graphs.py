@@ -7,14 +7,14 @@ from pathlib import Path
 from unittest.mock import patch
 
 import pytest
-from graph_stand_in import Crash, Graph, sources_in
 
 from rayft.actors.tools.transfer.existing import has_first_nodes
 from rayft.actors.tools.transfer.importer import Importer
 from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
-from tests.growth.steps import cost_of
+from tests.queries.growth.steps import cost_of
+from tests.unit.actors.tools.transfer.graph_stand_in import Crash, Graph, sources_in
 
 VALUES = [7, "text", 2.5, [1, 2], True]
 

@@ -10,7 +10,6 @@ import pandas as pd
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from graph_stand_in import Graph, sources_in
 from neo4j.exceptions import ClientError
 
 from rayft.actors.tools.data_frames.typed_cells import arrow_vector, pandas_vector
@@ -18,6 +17,7 @@ from rayft.actors.tools.transfer import existing
 from rayft.actors.tools.transfer.entity_batches import Keys, NodeIdentity
 from rayft.actors.tools.transfer.existing import SEVERAL, Existing
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
+from tests.unit.actors.tools.transfer.graph_stand_in import Graph, sources_in
 
 
 @pytest.mark.parametrize(

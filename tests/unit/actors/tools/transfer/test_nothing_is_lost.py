@@ -9,9 +9,9 @@ from random import Random
 
 import openpyxl
 import pytest
-from import_run import Command, command
 
 from rayft.actors.cli.transfer.import_command import import_files
+from tests.unit.actors.tools.transfer.import_run import Command, command
 
 __all__ = ["command"]
 

@@ -11,11 +11,11 @@ import networkx as nx
 import openpyxl
 import pandas as pd
 import pytest
-from import_run import Command, command
 from neo4j.time import Date
 
 from rayft.actors.tools.transfer.tables import csv_blocks
 from rayft.graph.cypher.syntax.literals import shown
+from tests.unit.actors.tools.transfer.import_run import Command, command
 
 __all__ = ["command"]
 

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from graph_stand_in import Graph, sources_in
 
 from rayft.actors.tools.transfer.cypher_writer import CypherWriter
 from rayft.actors.tools.transfer.entities import GraphWriter
@@ -22,6 +21,7 @@ from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.engine import QueryLimits
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.values.number_vectors import NumberVector
+from tests.unit.actors.tools.transfer.graph_stand_in import Graph, sources_in
 
 # Each as Cypher makes it.
 VALUES = {

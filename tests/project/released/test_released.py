@@ -1,0 +1,244 @@
+"""What released versions wrote can be read, and what they are sent names only what they have.
+
+``COMMIT/`` holds pickles (``samples.py``), a server's data directory and a backup (``record.py``),
+each written by the version of that commit. Never change them.
+"""
+
+from __future__ import annotations
+
+import base64
+import io
+import json
+import pickle
+import re
+import shutil
+import subprocess
+import sys
+import tomllib
+from pathlib import Path
+from typing import Any
+
+import cloudpickle
+import pytest
+from packaging.version import Version
+
+import rayft
+from rayft.actors.database.execution.user_code import read_registration
+from rayft.actors.database.state_machine.recovery import Recovery
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.backup_file import load_backup
+from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.actors.platform.pickled_names import BETWEEN_SERVERS as MODULES
+from rayft.actors.platform.pickled_names import loads
+from rayft.graph.storage.digest import digest
+from tests.project.released.samples import samples
+from tests.system.cluster.running import eventually
+
+HERE = Path(__file__).parent
+ROOT = HERE.parents[2]
+RELEASES = [path.parent.name for path in HERE.glob("*/pickles.json")]
+
+# What the database's processes exchange. Programs make the other samples.
+BETWEEN_SERVERS = ("Introduction", "RemoteActor", "ServerSettings", "BoltSettings")
+
+each_release = pytest.mark.parametrize("release", RELEASES)
+
+
+def program(text: str, directory: Path, data: Any = None) -> Any:
+    """The ``result`` of a new process that is given ``data``, and starts in a directory."""
+    frame = "import pickle, sys, rayft\ndata = pickle.load(sys.stdin.buffer)\n{}\n"
+    frame += "sys.stdout.buffer.write(pickle.dumps(result))"
+    done = subprocess.run(
+        [sys.executable, "-c", frame.format(text)],
+        input=pickle.dumps(data),
+        cwd=directory,
+        capture_output=True,
+        timeout=120,
+    )
+    assert done.returncode == 0, done.stderr.decode()
+    return pickle.loads(done.stdout)
+
+
+class Names(pickle.Unpickler):
+    """Notes the classes that a pickle names."""
+
+    def __init__(self, data: bytes) -> None:
+        super().__init__(io.BytesIO(data))
+        self.found: set[tuple[str, str]] = set()
+        self.load()
+
+    def find_class(self, module: str, name: str) -> Any:
+        self.found.add((module, name))
+        return super().find_class(MODULES.get(module, {}).get(name, module), name)
+
+
+def pickles(release: str) -> dict[str, bytes]:
+    texts: dict[str, str] = json.loads((HERE / release / "pickles.json").read_text())
+    # Servers before 0.3.0 give no tasks to this version, and the classes of actors are imported.
+    unused = {"actors"} | ({"task", "Job"} if release in ("ee5872e", "f5bc10c") else set())
+    return {name: base64.b85decode(text) for name, text in texts.items() if name not in unused}
+
+
+@each_release
+def test_python_objects_of_a_release_are_read(release: str) -> None:
+    expected = samples()
+    for name, data in pickles(release).items():
+        # Written anew, both give the same bytes: every field is where it was.
+        assert cloudpickle.dumps(loads(data)) == _settled(expected[name]), name
+
+
+def _settled(sample: Any) -> bytes:
+    """Its pickle, without what depends on which equal strings were one object when it was made."""
+    return cloudpickle.dumps(pickle.loads(cloudpickle.dumps(sample)))
+
+
+AS_A_SERVER = """
+import cloudpickle
+from rayft.actors.platform.pickled_names import use_released_names
+use_released_names()
+from actors.gateway_actor import GatewayActor
+from actors.server_actor import ServerActor
+result = [cloudpickle.dumps(pickle.loads(one)) for one in data]
+result = result, ServerActor.__module__, GatewayActor.__module__
+"""
+
+
+def test_servers_write_the_names_of_the_releases_beside_files_of_the_user(tmp_path: Path) -> None:
+    for name in ("actors", "graph", "bolt"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit('a file of the user was run')")
+    received = [pickles(r)[n] for r in RELEASES for n in BETWEEN_SERVERS if n in pickles(r)]
+    sent, *modules = program(AS_A_SERVER, tmp_path, received)
+    assert [Names(data).found for data in sent] == [Names(data).found for data in received]
+    assert modules == ["actors.server_actor", "actors.gateway_actor"]
+
+
+SAVED = """
+result = [pickle.dumps(pickle.loads(one)) for one in data]
+assert not [finder for finder in sys.meta_path if type(finder).__module__.startswith("rayft")]
+"""
+
+
+@pytest.mark.extended
+def test_a_program_loads_what_it_saved_with_a_release(tmp_path: Path) -> None:
+    kinds = ("values", "Record", "errors", "classes", "BackupHead")
+    saved = [pickles(release)[kind] for release in RELEASES for kind in kinds]
+    loaded = [_settled(pickle.loads(data)) for data in program(SAVED, tmp_path, saved)]
+    assert loaded == [_settled(samples()[kind]) for _ in RELEASES for kind in kinds]
+
+
+OWN_PACKAGES = """
+import importlib.util
+import rayft.actors.database.server.server_actor, rayft.actors.database.gateway.gateway_actor
+import rayft.actors.database.rpc.bridge
+rayft.connect
+assert not {"actors", "graph", "bolt"} & set(sys.modules)
+import actors, graph
+result = actors.OWNER, graph.OWNER, importlib.util.find_spec("graph.values")
+"""
+
+
+@pytest.mark.extended
+def test_the_users_packages_stay_the_users(tmp_path: Path) -> None:
+    for name in ("actors", "graph"):
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "__init__.py").write_text("OWNER = 'user'")
+    assert program(OWN_PACKAGES, tmp_path) == ("user", "user", None)
+
+
+@pytest.mark.extended
+def test_a_stored_function_finds_old_names_beside_packages_of_the_user(tmp_path: Path) -> None:
+    for name in ("actors", "graph"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit('a file of the user was run')")
+    text = "from rayft.actors.platform.pickled_names import loads\nresult = loads(data)"
+    assert program(text, tmp_path, pickles("f5bc10c")["classes"]) == samples()["classes"]
+
+
+@pytest.mark.extended
+def test_a_new_worker_runs_the_task_of_a_server_of_the_last_release() -> None:
+    """Ray imports the task's module before anything else of Rayft."""
+    text = (
+        "from rayft.actors.execution.algorithms import _run; import pickle, sys; "
+        "print(*_run(pickle.load(sys.stdin.buffer), 10**6)[0]['score'])"
+    )
+    job = pickles("4560a8f")["task"]
+    done = subprocess.run([sys.executable, "-c", text], input=job, capture_output=True, timeout=120)
+    assert done.stdout.split() == [b"0.0", b"1.0", b"0.0"], done.stderr.decode()
+
+
+def test_the_version_is_above_those_of_all_releases() -> None:
+    """Otherwise ``pip install`` keeps the old code, and SHOW SERVERS cannot tell them apart."""
+    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
+    released = re.findall(r"^## \[([\d.]+)\]\n\nCommit (\w+)", changelog, re.MULTILINE)
+    assert sorted(commit for _, commit in released) == sorted(RELEASES)
+    ours = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+    assert all(Version(ours) > Version(version) for version, _ in released)
+    assert f"This will be {ours}." in changelog
+
+
+def test_a_program_catches_the_error_of_its_own_task() -> None:
+    error = rayft.QueryError("Neo.ClientError.X", "text", "not done")
+    copy = pickle.loads(cloudpickle.dumps(error))
+    assert (copy.code, str(copy), copy.outcome) == (error.code, "text", "not done")
+
+
+@each_release
+def test_the_data_of_a_release_opens_whole(release: str, tmp_path: Path) -> None:
+    """Log, snapshot, users and functions; the backup was made when all was written."""
+    shutil.copytree(HERE / release / "server_1", tmp_path / "server_1")
+    recovery = Recovery(tmp_path / "server_1", 1)
+    recovery.run("now")  # a snapshot of all that is there
+    recovery.close()
+    snapshots = SnapshotStore(FileDisk(tmp_path / "server_1"))
+    newest = snapshots.newest()
+    assert newest is not None
+    replica = Replica()
+    replica.restore(*snapshots.read(newest))
+    backup = load_backup([(HERE / release / "graph.backup").read_bytes()])
+    assert digest(replica.database.view()) == digest(backup)
+    assert [user.name for user in replica.users.all()] == ["ada"]
+    kind = read_registration(replica.functions["released.kind"])
+    assert (kind.python, kind.inputs) == ("3.11", (("value", "any"),))
+    if sys.version_info[:2] == (3, 11):  # bytecode differs between versions
+        assert kind.load()(rayft.Node(1, (), {})) == ("Node", True)
+
+
+@pytest.mark.parametrize("source", ["directory", "backup"])
+@pytest.mark.parametrize("release", [path.parent.name for path in HERE.glob("*/triggers.tar.xz")])
+def test_runs_that_waited_in_a_release_happen_once(release, source, tmp_path) -> None:
+    """The orders also have nested values, an index on a part of them, and a time to live."""
+    shutil.unpack_archive(HERE / release / "triggers.tar.xz", tmp_path / "old")
+    with rayft.open(tmp_path / "old" if source == "directory" else None) as db:
+        if source == "backup":
+            db.query("CREATE DATABASE shop")
+            db.use("shop").restore(tmp_path / "old/shop.backup")
+        db.query("ALTER DATABASE shop REMOVE OPTION memoryLimit")
+        shop = db.use("shop")
+        eventually(
+            lambda: not any(row["backlog"] for row in shop.query("SHOW TRIGGERS")), "no run waits"
+        )
+        audits = shop.query("MATCH (a:Audit) RETURN a.order ORDER BY a.order")
+        assert [row[0] for row in audits] == [0, 1, 2, 3]
+        orders = (
+            "MATCH (o:Order) WHERE o.to.city = 'Split' RETURN o.to.lines, o.stamped ORDER BY o.id"
+        )
+        assert [list(row) for row in shop.query(orders)] == [[["Riva", n], True] for n in range(4)]
+        assert "IndexSeek" in str(shop.query(f"EXPLAIN {orders}").consume()["plan"])
+
+
+@pytest.mark.parametrize("source", ["directory", "backup"])
+@pytest.mark.parametrize("release", [path.parent.name for path in HERE.glob("*/typed.tar.xz")])
+def test_graph_types_packs_and_embeddings_of_a_release(release, source, tmp_path) -> None:
+    shutil.unpack_archive(HERE / release / "typed.tar.xz", tmp_path / "old")
+    with rayft.open(tmp_path / "old" if source == "directory" else None) as db:
+        if source == "backup":
+            db.restore(tmp_path / "old/typed.backup")
+        else:
+            rules = db.query("SHOW ROLE sales PRIVILEGES AS COMMANDS")
+            assert any("IN roles()" in row[0] for row in rules)
+        found = db.query("MATCH (d:Doc) RETURN d.id, d.plot ORDER BY d.id")
+        expected = [[i, [i / 4 + k for k in range(64)]] for i in range(0, 20000, 100)]
+        assert [list(row) for row in found] == expected
+        for refused in ("CREATE (:Doc {id: 1})", "CREATE (:Undeclared)"):
+            with pytest.raises(rayft.QueryError, match=r"Doc|Undeclared"):
+                db.query(refused)

@@ -1,0 +1,62 @@
+"""``CYPHER optimizer=off`` gives the usual answers, without optional rewrites or generated code."""
+
+from __future__ import annotations
+
+import pytest
+
+from rayft.graph import transaction
+from rayft.graph.cypher.binder.canonical import Canonicalizer
+from rayft.graph.cypher.codegen import ALWAYS, Generated
+from rayft.graph.cypher.planner import planner, writes
+from rayft.graph.cypher.planner.matching import patterns
+from rayft.graph.cypher.rules.rewrite import RULES
+from rayft.graph.engine import Engine
+from rayft.graph.errors import CypherSyntaxError
+from tests.unit.graph.engine_support import Graph
+
+OFF = "CYPHER optimizer=off "
+RING = (
+    "CREATE INDEX FOR (n:N) ON (n.i)",
+    "UNWIND range(0, 39) AS i CREATE (:N {i: i})",
+    "MATCH (a:N), (b:N {i: (a.i + 1) % 40}) CREATE (a)-[:R {w: a.i}]->(b)",
+)
+ANSWERS = {
+    "MATCH (n:N) RETURN count(*)": [40],
+    "MATCH (n:N) WITH n WHERE NOT (n.i < 3 OR n.i > 9) RETURN n.i ORDER BY n.i LIMIT 2": [3, 4],
+    "MATCH (:N {i: 0})-[s*]->(b) WHERE all(r IN s WHERE r.w < 5) RETURN count(DISTINCT b)": [5],
+    "UNWIND [2, 77, 1] AS i OPTIONAL MATCH (n:N {i: i}) RETURN n.i": [2, None, 1],
+    "RETURN 1 AS x UNION MATCH (n:N) WHERE COUNT { (n)-->() } > 0 RETURN max(n.i) AS x": [1, 39],
+    "MATCH (n:N) CALL (n) { MERGE (c:C) SET c.k = coalesce(c.k, 0) + 1 RETURN c.k AS k } "
+    "RETURN sum(k)": [820],
+    "MATCH (n:N) CALL (n) { MERGE (c:C {k: n.i % 3}) RETURN c } IN TRANSACTIONS OF 7 ROWS "
+    "RETURN count(DISTINCT c)": [3],
+    "CALL apoc.cypher.run('MATCH (n:N) WHERE n.i >= x RETURN count(*) AS c', {x: 2}) YIELD value "
+    "RETURN value.c": [38],
+    "CALL apoc.periodic.iterate('MATCH (n:N) RETURN n', 'SET n.k = n.i + 1', {batchSize: 9}) "
+    "YIELD committedOperations RETURN committedOperations": [40],
+}
+
+
+def faulty(*_):
+    pytest.fail("an optional method has run")
+
+
+@pytest.mark.parametrize("text", ANSWERS)
+def test_the_option_avoids_a_fault_in_any_optional_method(text, monkeypatch):
+    graph = Graph(*RING)
+    assert graph.fork().column(text) == ANSWERS[text]
+    monkeypatch.setattr(Engine, "code_generation", ALWAYS)
+    for rule in RULES.keys() - {"stages", "kept_order"}:
+        monkeypatch.setitem(RULES, rule, faulty)
+    monkeypatch.setattr(Canonicalizer, "of", faulty)
+    monkeypatch.setattr(Generated, "program", faulty)
+    monkeypatch.setattr(patterns, "move_into_steps", faulty)
+    monkeypatch.setattr(planner, "optimized", faulty)
+    monkeypatch.setattr(transaction, "run_piece", faulty)
+    monkeypatch.setattr(writes, "_fast_way", faulty)
+    assert graph.column(OFF + text) == ANSWERS[text]
+
+
+def test_a_misspelt_value_is_refused():
+    with pytest.raises(CypherSyntaxError, match="Valid options are: on, off"):
+        Engine().prepare("CYPHER optimizer=of RETURN 1")

@@ -1,0 +1,102 @@
+"""Statements with hundreds of clauses run, and their plans can be sent to a client."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from rayft.bolt.packer import pack
+from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.limits import PLAN_STEPS_MAX
+from tests.unit.graph.engine_support import Graph
+
+_UNIQUE = "CREATE CONSTRAINT FOR (n:E) REQUIRE n.id IS UNIQUE"
+_CHAIN = "MATCH (a:E)-[r:R]->(b:E) WHERE b.id = a.id + 1 RETURN count(*), sum(r.w), sum(b.seen)"
+
+
+def _repeated(clause: str, count: int, separator: str = " ") -> str:
+    return separator.join(
+        clause.replace("#", str(i)).replace("§", str(i + 1)) for i in range(count)
+    )
+
+
+def _merges(nodes: int) -> str:
+    """A chain of nodes, written as language models write what they have extracted from a text."""
+    merged = _repeated("MERGE (n#:E {id: #}) SET n#.seen = coalesce(n#.seen, 0) + 1", nodes)
+    return f"{merged} {_repeated('MERGE (n#)-[r#:R]->(n§) SET r#.w = 2', nodes - 1)}"
+
+
+def _operators(plan: Any) -> list[dict[str, Any]]:
+    found, stack = [], [plan]
+    while stack:
+        found.append(stack.pop())
+        stack.extend(found[-1]["children"])
+    return found
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("form", "runs"),
+    [
+        ("{}", 1),
+        ("UNWIND [1, 2, 3] AS x CALL () {{ {} }}", 3),
+        ("FOREACH (x IN [1, 2] | {})", 2),
+        ("UNWIND [1, 2] AS x CALL () {{ {} }} IN TRANSACTIONS OF 1 ROWS", 2),
+    ],
+)
+def test_many_merges(form: str, runs: int) -> None:
+    graph = Graph(_UNIQUE, form.format(_merges(90)))
+    assert graph.run(_CHAIN) == [(89, 178, 89 * runs)]
+
+
+def test_a_failure_in_a_late_clause_is_reported() -> None:
+    with pytest.raises(GraphError, match="zero"):
+        Graph(_UNIQUE).run(_merges(60) + " SET n0.x = 1 / (n59.id - 59)")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("WITH 0 AS x " + "WITH x + 1 AS x " * 1_000 + "RETURN x", [(1_000,)]),
+        (_repeated("MATCH (n#:E {id: # % 5})", 400) + " RETURN n0.id + n399.id", [(4,)]),
+        (_repeated("MATCH (n#:E {id: #})", 400) + " RETURN count(*)", [(0,)]),
+        (_repeated("OPTIONAL MATCH (n#:E {id: #})", 200) + " RETURN n4.id, n199", [(4, None)]),
+        (f"MATCH (n:E) WHERE {_repeated('n.id <> §', 700, ' AND ')} RETURN n.id", [(0,)]),
+        (_repeated("RETURN # % 2 AS x", 700, " UNION "), [(0,), (1,)]),
+        (
+            f"MATCH (n:E {{id: 0}}) RETURN {_repeated('COUNT { (n)-->(:E) }', 150, ' + ')}",
+            [(150,)],
+        ),
+        (
+            "MATCH (n:E) WHERE n.id < 2 CALL (n) { UNWIND range(1, n.id) AS x "
+            + "WITH x + n.id AS x " * 200
+            + "RETURN sum(x) AS s } RETURN n.id, s ORDER BY s",
+            [(0, 0), (1, 201)],
+        ),
+    ],
+    ids=["with", "match", "no rows", "optional", "and", "union", "patterns", "subquery"],
+)
+def test_long_reads(text: str, expected: list[tuple[Any, ...]]) -> None:
+    assert Graph(_UNIQUE, _merges(5)).run(text) == expected
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("nodes", [20, 90])
+@pytest.mark.parametrize("mode", ["EXPLAIN", "PROFILE"])
+def test_the_plan_can_be_sent_and_has_every_clause(mode: str, nodes: int) -> None:
+    result = Graph(_UNIQUE).result(f"{mode} {_merges(nodes)}")
+    result.rows()
+    assert result.plan is not None
+    pack({"plan": result.plan})
+    merges = [each for each in _operators(result.plan) if each["operatorType"] == "Merge"]
+    assert len(merges) == 2 * nodes - 1
+    assert result.plan["args"]["string-representation"].count("| +Merge") == len(merges)
+    assert all(each.get("rows", 1) == 1 for each in merges)
+
+
+@pytest.mark.extended
+def test_a_plan_with_too_many_steps_is_refused() -> None:
+    with pytest.raises(LimitError, match="Split"):
+        Graph().run("WITH 1 AS x " * PLAN_STEPS_MAX + "RETURN x")

@@ -1,0 +1,80 @@
+"""Periodic procedures among other clauses: they run once for each row that reaches them."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.digest import digest
+from tests.unit.graph.engine_support import Graph
+
+pytestmark = pytest.mark.drawn
+
+MAKE = (
+    "CALL apoc.periodic.iterate('UNWIND range(1, $k) AS i RETURN *', 'CREATE (:Z {i: i})',"
+    " {batchSize: 2, params: {k: k}})"
+)
+MARK = "CALL apoc.periodic.iterate('MATCH (z:Z) RETURN z', 'SET z.seen = true', {})"
+
+
+@pytest.mark.parametrize(
+    ("statement", "rows", "made"),
+    [
+        (f"WITH 3 AS k {MAKE} YIELD total RETURN *", [(3, 3)], 3),
+        (f"UNWIND [1, 5] AS k {MAKE} YIELD batches RETURN k, batches", [(1, 1), (5, 3)], 6),
+        (f"UNWIND [] AS k {MAKE} YIELD total RETURN count(*)", [(0,)], 0),
+        (f"UNWIND [1, 2] AS k {MAKE} YIELD total WHERE total > 1 RETURN k", [(2,)], 3),
+        (f"MATCH (p:P) WITH p, p.k AS k {MAKE} YIELD total RETURN p.k, total", [(4, 4)], 4),
+        (
+            f"UNWIND [1, 2] AS k {MAKE} YIELD updateStatistics AS u RETURN u.nodesCreated",
+            [(1,), (2,)],
+            3,
+        ),
+        (
+            f"WITH 2 AS k {MAKE} YIELD total AS a {MARK} YIELD total RETURN k, a, total",
+            [(2, 2, 2)],
+            2,
+        ),
+        (f"CREATE (z:Z {{i: 9}}) WITH z {MARK} YIELD total RETURN z.seen, total", [(True, 1)], 1),
+        (f"CREATE (:Z) WITH 1 AS x {MARK} YIELD total CREATE (:Z) RETURN total", [(1,)], 2),
+        (
+            "UNWIND ['P', 'Q'] AS l CALL apoc.periodic.commit('MATCH (n:' + l + ') WITH n LIMIT 1"
+            " REMOVE n:P CREATE (:Z) RETURN count(*)') YIELD updates RETURN l, updates",
+            [("P", 1), ("Q", 0)],
+            1,
+        ),
+        (
+            "MATCH (p:P) WITH collect(p) AS ps CALL apoc.periodic.iterate('UNWIND $ps AS p RETURN"
+            " p', 'CREATE (p)-[:R]->(:Z)', {params: {ps: ps, n: COUNT { (:P) }}}) YIELD total"
+            " RETURN total, COUNT { (:P)-->(:Z) }",
+            [(1, 1)],
+            1,
+        ),
+        (
+            "UNWIND [0, 1] AS k CALL apoc.periodic.iterate('RETURN $k AS k', 'CREATE (:Z {i: 1 /"
+            " k})', {params: {k: k}}) YIELD failedOperations RETURN failedOperations",
+            [(1,), (0,)],
+            1,
+        ),
+    ],
+)
+def test_a_call_after_other_clauses(statement: str, rows: list[Any], made: int) -> None:
+    graph = Graph("CREATE (:P {k: 4})")
+    assert graph.run(statement) == rows
+    assert graph.value("MATCH (z:Z) RETURN count(z)") == made
+    assert digest(graph.replayed()) == graph.digest()
+
+
+@pytest.mark.parametrize(
+    ("statement", "message"),
+    [
+        (f"CALL () {{ {MARK} YIELD total RETURN total }} RETURN total", "outermost query"),
+        ("UNWIND [1] AS c CALL apoc.periodic.iterate('', '', [c][0]) YIELD total RETURN 1", "Map"),
+        ("WITH null AS s CALL apoc.periodic.iterate(s, s, {}) YIELD total RETURN 1", "a string"),
+    ],
+)
+def test_what_is_refused(statement: str, message: str) -> None:
+    with pytest.raises(GraphError, match=message):
+        Graph().run(statement)

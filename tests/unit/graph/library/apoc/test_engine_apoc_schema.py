@@ -1,0 +1,47 @@
+"""apoc.meta.graph, apoc.schema.* and apoc.any.property, which tools learn the schema from."""
+
+from __future__ import annotations
+
+import pytest
+
+from rayft.graph.errors import SchemaError
+from tests.unit.graph.engine_support import Graph
+
+pytestmark = pytest.mark.drawn
+
+
+@pytest.fixture
+def people() -> Graph:
+    return Graph(
+        "CREATE INDEX people FOR (p:Person) ON (p.name)",
+        "UNWIND range(1, 20) AS i CREATE (p:Person {name: 'n' + i % 4})-[:IN {since: i}]->(:City)",
+    )
+
+
+def test_counts_by_label_and_type(people: Graph) -> None:
+    ((nodes, relationships),) = people.run("CALL apoc.meta.graph()")
+    assert [node.properties for node in nodes] == [
+        {"name": "City", "count": 20},
+        {"name": "Person", "count": 20},
+    ]
+    assert [r.properties for r in relationships] == [
+        {"type": "IN", "count": 20, "in": 20, "out": 20}
+    ]
+
+
+def test_indexes_and_their_values(people: Graph) -> None:
+    asked = "CALL apoc.schema.nodes() YIELD label, properties, type, size, valuesSelectivity AS s"
+    assert people.run(f"{asked} RETURN label, properties, type, size, size * s") == [
+        ("Person", ["name"], "RANGE", 20, 4.0)
+    ]
+    ((found,),) = people.run("CALL apoc.schema.properties.distinct('Person', 'name')")
+    assert sorted(found) == ["n0", "n1", "n2", "n3"]
+    with pytest.raises(SchemaError, match="no index"):
+        people.run("CALL apoc.schema.properties.distinct('City', 'name')")
+
+
+def test_any_property(people: Graph) -> None:
+    query = "MATCH (p)-[r {since: 1}]->() RETURN apoc.any.property({}, 'x')"
+    for thing, key in (("p", "name"), ("r", "since"), ("null", "x")):
+        query += f", apoc.any.property({thing}, '{key}')"
+    assert people.run(query) == [(None, "n1", 1, None)]

@@ -1,0 +1,132 @@
+"""The commands for time to live, and the indexes that find what has expired."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from rayft.graph.errors import CypherSyntaxError, SchemaError
+from rayft.graph.storage import ttl
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from tests.unit.graph.engine_support import NOW, Graph
+
+SHOW = "SHOW TTL YIELD state, every, at, nextRun"
+MOMENT = 1_800_000_000
+
+
+def shown(graph: Graph) -> tuple[object, ...]:
+    ((*row, next_run),) = graph.run(SHOW)
+    return *row, next_run and next_run.to_native().strftime("%d %H:%M:%S")
+
+
+@pytest.mark.parametrize(
+    ("commands", "row"),  # at 12:30 on the 17th
+    [
+        ("STOP TTL; DISABLE TTL", ("disabled", None, None, None)),
+        ("ENABLE TTL", ("enabled", "1s", None, "17 12:30:01")),
+        ('enable ttl every "1d2h3m4s"', ("enabled", "1d2h3m4s", None, "18 14:33:04")),
+        ("ENABLE TTL AT '14:00:05'", ("enabled", "1d", "14:00:05", "17 14:00:05")),
+        ("ENABLE TTL AT '3:00'", ("enabled", "1d", "03:00:00", "18 03:00:00")),
+        ("ENABLE TTL EVERY '90m' AT '00:10:00'", ("enabled", "1h30m", "00:10:00", "17 13:40:00")),
+        ("ENABLE TTL AT '20:00:00' EVERY '1h'", ("enabled", "1h", "20:00:00", "17 20:00:00")),
+        ("ENABLE TTL EVERY '5m'; STOP TTL", ("stopped", "5m", None, None)),
+        ("ENABLE TTL EVERY '5m'; STOP TTL; ENABLE TTL", ("enabled", "5m", None, "17 12:35:00")),
+        ("ENABLE TTL EVERY '5m'; ENABLE TTL EVERY '1h'", ("enabled", "1h", None, "17 13:30:00")),
+        ("ENABLE TTL EVERY '5m'; DISABLE TTL; ENABLE TTL", ("enabled", "1s", None, "17 12:30:01")),
+        ("ENABLE TTL; DROP ALL INDEXES", ("enabled", "1s", None, "17 12:30:01")),
+        ("EXPLAIN ENABLE TTL", ("disabled", None, None, None)),
+    ],
+)
+def test_commands_set_a_schedule_that_logs_images_and_dumps_keep(
+    commands: str, row: tuple[object, ...]
+) -> None:
+    graph = Graph(*commands.split(";"))
+    assert shown(graph) == row
+    assert digest(graph.replayed()) == digest(read_snapshot(write_snapshot(graph.root)))
+    assert digest(graph.replayed()) == graph.digest()
+    assert shown(Graph(*graph.column("DUMP DATABASE"))) == row
+
+
+def test_the_digest_covers_the_schedule() -> None:
+    assert Graph("ENABLE TTL").digest() != Graph("ENABLE TTL", "STOP TTL").digest()
+
+
+def test_enabling_it_again_does_not_put_off_the_next_run() -> None:
+    graph = Graph("ENABLE TTL EVERY '1d'")
+    later = graph.transaction(now=NOW.replace(hour=20))
+    later.run(graph.engine.prepare("ENABLE TTL EVERY '24h'"))
+    assert later.write_set.empty
+
+
+@pytest.mark.parametrize(
+    ("rest", "message"),
+    [
+        *((f"EVERY '{p}'", "EVERY takes") for p in ("", "0s", "5", "1s1h", "1.5h", "-1s", "9999d")),
+        *((f"AT '{at}'", "AT takes") for at in ("24:00:00", "12", "12:60:00", "noon")),
+        ("EVERY 5", "a string"),
+        ("EVERY '1s' EVERY '2s'", "EVERY"),
+    ],
+)
+def test_a_wrong_schedule_is_refused(rest: str, message: str) -> None:
+    with pytest.raises(CypherSyntaxError, match=message):
+        Graph(f"ENABLE TTL {rest}")
+
+
+def test_its_indexes_are_apart_from_those_of_users() -> None:
+    graph = Graph("ENABLE TTL", "CREATE (:TTL {ttl: 1})")
+    assert not graph.run("SHOW INDEXES") and not graph.run("SHOW INDEX INFO")
+    with pytest.raises(SchemaError, match="DISABLE TTL"):
+        graph.run("DROP INDEX $name", name=ttl.INDEX_NAMES[RELATIONSHIP])
+    graph.run("CREATE INDEX ON :TTL(ttl)")
+    graph.run("DISABLE TTL")
+    assert graph.run("SHOW INDEX INFO") == [("label+property", "TTL", "ttl", 1)]
+
+
+@pytest.mark.parametrize(
+    ("value", "is_expired"),
+    [
+        *((value, True) for value in (-1, 0, 123, MOMENT * 10**6 - 1, MOMENT * 1e6 - 1)),
+        *((value, False) for value in (MOMENT * 10**6, 2**63 - 1, float("inf"), float("nan"))),
+        # Our timestamp() alone, and with an hour and ten years as a program for Memgraph adds them.
+        (MOMENT * 10**3 - 1, True),
+        *((MOMENT * 10**3 + later, False) for later in (0, 3_600 * 10**6, 315 * 10**12)),
+        *((value, False) for value in ("1", True, [1], NOW)),
+    ],
+)
+def test_what_has_expired(value: object, is_expired: bool) -> None:
+    graph = Graph("ENABLE TTL")
+    graph.run("CREATE (:TTL {ttl: $v})-[:R {ttl: $v}]->({ttl: $v})", v=value)
+    for entity, ids in ((NODE, graph.node_ids()), (RELATIONSHIP, graph.relationship_ids())):
+        assert list(ttl.expired(graph.root, entity, MOMENT)) == ids[:1] * is_expired
+    assert (ttl.next_expiry(graph.root) < MOMENT) == is_expired
+
+
+_WRITES = (
+    "UNWIND range(1, $n) AS i CREATE (:TTL {ttl: i})-[:$('T' + i) {ttl: $n}]->(:Other {ttl: 1})",
+    "UNWIND range(1, $n) AS i CREATE (a:TTL)-[:$('T' + i) {other: 1}]->(a)",
+    "CREATE (a:TTL {ttl: $n})-[:T1 {ttl: $n}]->(a)",
+    "MATCH ()-[r]->() WITH r SKIP $n LIMIT $n SET r.ttl = $n",
+    "MATCH ()-[r]->() WITH r SKIP $n LIMIT $n SET r = {other: 2}",
+    "MATCH ()-[r]->() WITH r SKIP $n LIMIT $n DELETE r",
+    "MATCH (n) WITH n SKIP $n LIMIT $n SET n:TTL",
+    "MATCH (n) WITH n SKIP $n LIMIT $n REMOVE n:TTL",
+    "MATCH (n) WITH n SKIP $n LIMIT $n DETACH DELETE n",
+)
+
+
+@pytest.mark.parametrize("other_indexes", [0, 8])
+def test_the_indexes_follow_all_writes_to_all_types(other_indexes: int) -> None:
+    rng, graph = Random(other_indexes), Graph()
+    for number in range(other_indexes):
+        graph.run(f"CREATE INDEX FOR ()-[r:T{number}]-() ON (r.ttl)")
+    graph.run(_WRITES[0], n=1_000)
+    graph.run("ENABLE TTL")
+    for _ in range(60):
+        graph.run(rng.choice(_WRITES), n=rng.choice((1, 3, 60)))
+    for root in (graph.root, graph.replayed(), read_snapshot(write_snapshot(graph.root))):
+        for entity, pattern in ((NODE, "(x:TTL)"), (RELATIONSHIP, "()-[x]->()")):
+            expected = graph.column(f"MATCH {pattern} WHERE x.ttl > 0 RETURN id(x) ORDER BY id(x)")
+            assert sorted(ttl.expired(root, entity, MOMENT)) == expected
