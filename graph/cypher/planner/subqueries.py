@@ -76,11 +76,29 @@ def _folded(context: PlannerContext, pipeline: Pipeline) -> Pipeline:
             case Mutation(s.Merge() as merge), Mutation(s.Set(items)) if not has_pattern(items):
                 if _would_miss(merge.on_create, items) or _would_miss(merge.on_match, items):
                     break
+                if merge.on_match and _is_shared(merge.pattern, merge.on_match + items):
+                    break
                 both = s.Merge(merge.pattern, merge.on_create + items, merge.on_match + items)
                 pipeline = replace(pipeline, operators=(Mutation(both), *pipeline.operators[2:]))
             case _:
                 break
     return pipeline
+
+
+def _is_shared(pattern: s.PathPattern, items: tuple[s.SetItem, ...]) -> bool:
+    """Whether several matches of a pattern may write to the same entity.
+
+    Each clause must then finish for all matches before the next clause begins.
+    """
+    elements = pattern.singles or pattern.nodes
+    own = s.Variable(elements[0].variable or "")
+    subjects = (
+        s.Variable(item.variable)
+        if isinstance(item, (s.SetLabels, s.SetProperties))
+        else item.subject
+        for item in items
+    )
+    return len(elements) > 1 or any(subject != own for subject in subjects)
 
 
 def _would_miss(earlier: tuple[s.SetItem, ...], later: tuple[s.SetItem, ...]) -> bool:

@@ -147,7 +147,9 @@ def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Sc
     new, row = (tuple(created.nodes), tuple(created.relationships)), context.fresh("row")
     undirected = any(r.direction is s.Direction.BOTH for r in pattern.singles)
     merge = p.Merge(plan, match, row, *new, None, on_create, on_match, bound, undirected=undirected)
-    if context.query.is_optimized and (fast := _fast_way(merge, scope_in)):
+    # The vectorized forms build the path only after ON CREATE and ON MATCH.
+    reads_path = pattern.variable in free_variables((on_create, on_match))
+    if context.query.is_optimized and not reads_path and (fast := _fast_way(merge, scope_in)):
         return created.with_paths(replace(merge, fast=fast, rows=plan.rows)), created.scope
     return replace(merge, path=next(iter(created.paths), None), rows=plan.rows), created.scope
 

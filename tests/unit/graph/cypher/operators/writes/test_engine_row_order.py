@@ -132,6 +132,31 @@ def test_a_set_after_a_merge_sees_the_clauses_before_it(way, form, sets, expecte
 
 
 @_WAYS
+@pytest.mark.parametrize("first", ["SET", "ON MATCH SET"])
+def test_a_set_after_a_merge_sees_the_writes_for_all_matches(way, first):
+    graph = _graph(way)
+    graph.run("CREATE (:N {i: 1}), (:N {i: 1}), (:K {c: 0})")
+    graph.run(
+        f"MATCH (k:K) CALL (k) {{ MERGE (n:N {{i: 1}}) {first} k.c = k.c + 1 SET n.v = k.c }}"
+    )
+    assert graph.column(_VALUES) == [2, 2]
+
+
+@_WAYS
+@pytest.mark.parametrize(
+    "text",
+    [
+        "MERGE p = (n:N {i: 1}) ON CREATE SET n.v = length(p) + 1",
+        "CREATE (k:K) WITH k CALL (k) { MERGE p = (k)-[:R]->(n:N) SET n.v = length(p) }",
+    ],
+)
+def test_the_items_of_a_merge_see_its_path(way, text):
+    graph = _graph(way)
+    graph.run(text)
+    assert graph.column(_VALUES) == [1]
+
+
+@_WAYS
 @pytest.mark.parametrize(("text", "check", "expected"), _OTHERS)
 def test_a_write_sees_what_it_wrote_for_earlier_rows(way, text, check, expected):
     graph = _graph(way, _CHAIN)
