@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import ConflictError, GraphError
 from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
@@ -70,6 +70,10 @@ def outcome_of(root: Root, write_set: WriteSet, partial: bool) -> Any:
         counters = root.apply(write_set, partial=partial)
         if partial:
             root.check(write_set)
+    except ConflictError as error:  # of several missing entities, any one may be named
+        kind, id = error.entity
+        assert not (root.has_node if kind == "node" else root.has_relationship)(id)
+        return type(error), "missing"
     except GraphError as error:
         return type(error), str(error)
     return counters
