@@ -5,6 +5,9 @@
 A scale of 10 is a million accounts. The graph is a cluster of three servers on this machine, or
 with ``--in-process`` a database in this process. The lag is measured from outside: from the commit
 of a marker row, five times a second, until a read of the graph shows it.
+
+The load begins as soon as the import has ended, while all servers still write the import's
+checkpoint. So the first seconds are reported separately.
 """
 
 from __future__ import annotations
@@ -37,6 +40,7 @@ MATCH (h) WHERE h.delta IS NOT NULL WITH count(*) AS rows, sum(h.delta) AS delta
 MATCH (a) WHERE a.abalance IS NOT NULL RETURN rows, deltas, sum(a.abalance)"""
 MARKER = "MATCH (m:Marker {id: 1}) RETURN m.number"
 MARKER_SECONDS = 0.2
+FIRST_MARKERS = 40  # about ten seconds
 POLL_SECONDS = 0.05  # adds to the measured lag, but more reads would be a load of their own
 
 
@@ -67,6 +71,12 @@ def watch(
         lags += [time.monotonic() - moment for moment in committed[len(lags) : arrived]]
         time.sleep(POLL_SECONDS)
     return lags, memory
+
+
+def print_lags(title: str, lags: Sequence[float]) -> None:
+    if lags:
+        median, high, most = np.percentile(lags, [50, 99, 100])
+        print(f"{title}: median {median:.2f} s, 99th percentile {high:.2f} s, most {most:.2f} s")
 
 
 def main() -> None:
@@ -119,8 +129,8 @@ def main() -> None:
 
     rate = float(re.findall(r"tps = ([\d.]+)", load.communicate()[0])[0])
     print(f"{sums[0]:,} transactions, {rate:.0f} a second")
-    percentiles = np.percentile(lags, [50, 99, 100])
-    print("lag: median {:.2f} s, 99th percentile {:.2f} s, most {:.2f} s".format(*percentiles))
+    print_lags(f"lag of the first {FIRST_MARKERS} markers", lags[:FIRST_MARKERS])
+    print_lags("lag afterwards", lags[FIRST_MARKERS:])
     print("the follower's MiB, by quarters:", *(one.max() for one in np.array_split(memory, 4)))
     for name, seconds in used.items():
         print(f"{name}: {1000 * seconds / sums[0]:.2f} processor ms for each transaction")

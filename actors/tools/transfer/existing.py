@@ -50,6 +50,8 @@ _KEYS_A_CALL: Final = {Kind.INT: 200_000, Kind.STRING: 20_000}
 # Integer keys are deduplicated with a bitmap if their range is smaller than this factor times their
 # count.
 _PLACES_A_KEY_MAX: Final = 4
+# A column with more distinct keys is looked up in round trips of its own.
+_SHARED_KEYS_MAX: Final = 2_000
 _FIRST_NODES: Final = 5
 # If a batch has more labels or types than this, a single query first finds out which of them exist.
 _ASKED_NAMES_MAX: Final = 16
@@ -65,6 +67,7 @@ _KEY_FORMS: Final = {
 }
 
 _FIND: Final = f"CALL {FIND_NODES}($label, $key, $values) YIELD ids RETURN ids"
+_FIND_EACH: Final = f"UNWIND $calls AS c CALL {FIND_NODES}(c[0], c[1], c[2]) YIELD ids RETURN ids"
 _LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
 _TYPES: Final = "CALL db.relationshipTypes() YIELD relationshipType AS t RETURN collect(t)"
 _BETWEEN: Final = """
@@ -96,16 +99,27 @@ class Existing:
 
     def nodes_with(self, keys: Keys) -> IntArray:
         """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
-        identity = keys.identity
-        assert identity is not None
-        if isinstance(keys.values, np.ndarray):
-            integers, places = _distinct_integers(keys.values)
-            wanted = Vector(Kind.INT, integers)
-        else:
-            firsts: dict[str, int] = {}  # the first row of each key
-            rows = np.fromiter(map(firsts.setdefault, keys.values, count()), np.int64)
-            places = (np.cumsum(rows == np.arange(len(rows))) - 1).take(rows)
-            wanted = Vector.objects(list(firsts), Kind.STRING)
+        identity, wanted, places = _distinct_keys(keys)
+        return self._look_up(identity, wanted)[places]
+
+    def nodes_with_each(self, columns: Sequence[Keys]) -> list[IntArray]:
+        """Do ``nodes_with`` for several columns. The short ones share one round trip."""
+        lookups = list(map(_distinct_keys, columns))
+        calls = {
+            number: [identity.label, identity.properties[0], encode_column(wanted)]
+            for number, (identity, wanted, _) in enumerate(lookups)
+            if 0 < len(wanted) <= _SHARED_KEYS_MAX and self._can_send_column(identity, wanted)
+        }
+        rows = self._database.run(_FIND_EACH, {"calls": [*calls.values()]}) if calls else []
+        answers = {number: ids for number, (ids,) in zip(calls, rows, strict=True)}
+        found = []
+        for number, (identity, wanted, places) in enumerate(lookups):
+            data = answers.get(number)
+            ids = self._look_up(identity, wanted) if data is None else np.frombuffer(data, "<i8")
+            found.append(ids[places])
+        return found
+
+    def _look_up(self, identity: NodeIdentity, wanted: Vector) -> IntArray:
         ids, start = np.empty(len(wanted), np.int64), 0
         while start < len(wanted):
             some = wanted.slice(start, start + _KEYS_A_CALL[wanted.kind])
@@ -114,12 +128,15 @@ class Existing:
                 found = self._by_key(identity, [*map(str, some.slice(0, _KEYS_A_QUERY).to_list())])
             ids[start : start + len(found)] = found
             start += len(found)
-        return ids[places]
+        return ids
+
+    def _can_send_column(self, identity: NodeIdentity, keys: Vector) -> bool:
+        is_plain = keys.kind is Kind.INT or identity.types == ("string",)
+        return len(identity.properties) == 1 and is_plain and identity not in self._asked_in_cypher
 
     def _by_column(self, identity: NodeIdentity, keys: Vector) -> IntArray | None:
         """Look up keys with ``rayft.import.find``. None means: fall back to ``_by_key``."""
-        is_plain = keys.kind is Kind.INT or identity.types == ("string",)
-        if len(identity.properties) > 1 or not is_plain or identity in self._asked_in_cypher:
+        if not self._can_send_column(identity, keys):
             return None
         parameters = {"label": identity.label, "key": identity.properties[0]}
         with suppress(Neo4jError):  # an older server, or a user who may not call the procedure
@@ -269,6 +286,18 @@ def has_first_nodes(database: ImportTarget, source: ImportInput) -> bool:
             if not found[-1]:
                 break
     return bool(found) and all(found)
+
+
+def _distinct_keys(keys: Keys) -> tuple[NodeIdentity, Vector, IntArray]:
+    """Return what ``keys`` identify, their distinct values, and each key's index among those."""
+    assert keys.identity is not None
+    if isinstance(keys.values, np.ndarray):
+        integers, places = _distinct_integers(keys.values)
+        return keys.identity, Vector(Kind.INT, integers), places
+    firsts: dict[str, int] = {}  # the first row of each key
+    rows = np.fromiter(map(firsts.setdefault, keys.values, count()), np.int64)
+    places = (np.cumsum(rows == np.arange(len(rows))) - 1).take(rows)
+    return keys.identity, Vector.objects(list(firsts), Kind.STRING), places
 
 
 def _distinct_integers(numbers: IntArray) -> tuple[IntArray, IntArray]:

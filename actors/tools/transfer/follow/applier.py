@@ -13,7 +13,7 @@ from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import Matching
 from rayft.actors.tools.transfer.existing import Existing
 from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
-from rayft.actors.tools.transfer.follow.followed_table import FollowedTable, links_of
+from rayft.actors.tools.transfer.follow.followed_table import FollowedTable, changed_rows, links_of
 from rayft.actors.tools.transfer.follow.net_changes import NetChanges
 from rayft.actors.tools.transfer.follow.node_changes import NodeChanges
 from rayft.actors.tools.transfer.follow.relationship_changes import (
@@ -79,15 +79,14 @@ class Applier:
 
     def difference(self, graph: ImportTarget, source: Any, changes: NetChanges) -> Difference:
         """Find the writes that the changes need, without writing. Raises ``RefreshNeeded``."""
-        found = [rows for one in self._followed if (rows := one.changed_rows(source, changes))]
+        found = changed_rows(source, self._followed, changes)
         of_nodes = [rows for rows in found if not rows.table.mapping.ends]
         nodes = NodeChanges(graph)
         relationships = RelationshipChanges(graph, nodes, self.missing)
         self._truncate(graph, changes.truncated, nodes, relationships)
         node_ids = nodes.add(of_nodes)
         nodes.add_implied(found)
-        for rows, ids in zip(of_nodes, node_ids, strict=True):
-            relationships.add_references(rows, ids)
+        relationships.add_references(of_nodes, node_ids)
         relationships.add_tables([rows for rows in found if rows.table.mapping.ends])
         relationships.check_ends(self._links)
 

@@ -19,14 +19,13 @@ import numpy as np
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
 from rayft.actors.tools.transfer.follow.net_changes import NetChange, NetChanges
-from rayft.actors.tools.transfer.follow.pgoutput import Row
 from rayft.actors.tools.transfer.follow.source_tables import Member
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.sources.sql_tables import SqlTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["ChangedRows", "FollowedTable", "Link", "links_of", "mapping_problems"]
+__all__ = ["ChangedRows", "FollowedTable", "Link", "changed_rows", "links_of", "mapping_problems"]
 
 
 class Link(NamedTuple):
@@ -95,39 +94,36 @@ class FollowedTable:
         start = f"SELECT {cells} FROM ({rows}".replace("%", "%%")  # noqa: S608
         self._query = f"{start} FROM jsonb_array_elements(%s::jsonb) AS r) AS sent) AS q"
 
-    def changed_rows(self, connection: Any, changes: NetChanges) -> ChangedRows | None:
-        """Convert this table's changes, if it has any. Raises ``RefreshNeeded``."""
-        found = [change for member in self.members for change in changes.of(member.oid)]
-        if not found:
-            return None
-        old = {n: change.old for n, change in enumerate(found) if change.old is not None}
-        new = {n: change.new for n, change in enumerate(found) if change.new is not None}
-        rows = self._selected(connection, [*old.values(), *new.values()])
+    def select(self, connection: Any, found: Sequence[NetChange]) -> Any:
+        """Ask for what a refresh would read of the old rows, then the new. Returns a cursor."""
+        rows = [change.old for change in found if change.old is not None]
+        rows += [change.new for change in found if change.new is not None]
+        inputs = [set(column.inputs) for column in self._generated]
+        sent = [[*map(row.get, self._sent), *(row.keys() >= one for one in inputs)] for row in rows]
+        return connection.execute(self._query, [msgspec.json.encode(sent).decode()], binary=True)
+
+    def converted(self, found: Sequence[NetChange], selected: Sequence[Any]) -> ChangedRows:
+        """Convert the changes with the rows that ``select`` gave. Raises ``RefreshNeeded``."""
+        old = [number for number, change in enumerate(found) if change.old is not None]
+        new = [number for number, change in enumerate(found) if change.new is not None]
+        arrow = needed("pyarrow")
+        columns = [arrow.array(cells) for cells in zip(*selected, strict=True)]
+        columns = [one.cast(arrow.string()) if one.type == arrow.null() else one for one in columns]
+        rows = arrow.Table.from_arrays(columns, self._table.header)
         return ChangedRows(
             self,
             len(found),
             self._with_rows(rows.slice(0, len(old))),
             self._with_rows(rows.slice(len(old))),
-            np.array([*old], np.int64),
-            np.array([*new], np.int64),
+            np.array(old, np.int64),
+            np.array(new, np.int64),
             self._omitted(found),
         )
-
-    def _selected(self, connection: Any, rows: list[Row]) -> Any:
-        """Return the Arrow table that a refresh would read for these rows."""
-        inputs = [set(column.inputs) for column in self._generated]
-        sent = [[*map(row.get, self._sent), *(row.keys() >= one for one in inputs)] for row in rows]
-        text = msgspec.json.encode(sent).decode()
-        found = connection.execute(self._query, [text], binary=True).fetchall()
-        arrow = needed("pyarrow")
-        columns = [arrow.array(cells) for cells in zip(*found, strict=True)]
-        columns = [one.cast(arrow.string()) if one.type == arrow.null() else one for one in columns]
-        return arrow.Table.from_arrays(columns, self._table.header)
 
     def _with_rows(self, rows: Any) -> MappedTable:
         return self.mapped.with_table(self._table.with_rows(rows))
 
-    def _omitted(self, changes: list[NetChange]) -> dict[str, BoolArray]:
+    def _omitted(self, changes: Sequence[NetChange]) -> dict[str, BoolArray]:
         masks: dict[str, BoolArray] = {}
         for number, change in enumerate(changes):
             if change.new is not None and (names := set(self._sent).difference(change.new)):
@@ -156,6 +152,23 @@ class FollowedTable:
             f"an update of {self._table.name} did not send the large value of {name}, which is "
             f"needed. To avoid such refreshes, run: {self.members[0].full_identity_sql}"
         )
+
+
+def changed_rows(
+    connection: Any, tables: Sequence[FollowedTable], changes: NetChanges
+) -> list[ChangedRows]:
+    """Convert the changes of all tables in one round trip. Raises ``RefreshNeeded``."""
+    changed = [
+        (table, found)
+        for table in tables
+        if (found := [change for member in table.members for change in changes.of(member.oid)])
+    ]
+    with connection.pipeline():
+        cursors = [table.select(connection, found) for table, found in changed]
+    return [
+        table.converted(found, cursor.fetchall())
+        for (table, found), cursor in zip(changed, cursors, strict=True)
+    ]
 
 
 def mapping_problems(tables: Sequence[tuple[MappedTable, Sequence[Member]]]) -> Iterator[str]:

@@ -1,7 +1,8 @@
 """Finds what the changed rows of node tables mean for the graph. Nothing here writes.
 
 Old rows are looked up in the graph as it is. Everything that new rows refer to is looked up in the
-graph as it will be afterwards. New nodes have provisional ids, as in a refresh.
+graph as it will be afterwards. New nodes have provisional ids, as in a refresh. Each step handles
+all tables before the next one begins, so that the tables share its round trip.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from typing import Final, NamedTuple
 
 import numpy as np
 
@@ -21,13 +23,30 @@ from rayft.actors.tools.transfer.id_table import NOWHERE
 from rayft.actors.tools.transfer.refresh.difference import NEW, RefreshChanges, RefreshRows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import as_stored
-from rayft.actors.tools.transfer.refresh.stored import StoredEntities, read_pages
+from rayft.actors.tools.transfer.refresh.stored import StoredEntities, read_each
 from rayft.graph.storage.base.distinct import common, distinct
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["NodeChanges", "NodeKey", "checked", "compared"]
+__all__ = ["MatchedRows", "NodeChanges", "NodeKey", "checked", "compared", "node_key"]
 
 NodeKey = tuple[str, tuple[str, ...]]  # a label, and the properties by which rows refer to it
+
+_BY_LABEL: Final = """
+UNWIND $ids AS i MATCH (n) WHERE id(n) = i UNWIND labels(n) AS label RETURN label, collect(i)
+"""
+
+
+class MatchedRows(NamedTuple):
+    """A batch of new rows, with the node or relationship that each row stands for."""
+
+    batch: Batch
+    ids: IntArray
+    changes: ChangedRows | None  # None for the nodes that references imply
+
+
+def node_key(keys: Keys) -> NodeKey:
+    assert keys.identity is not None
+    return keys.identity.label, keys.identity.properties
 
 
 def checked(batches: Iterable[Batch]) -> Iterator[Batch]:
@@ -40,23 +59,33 @@ def checked(batches: Iterable[Batch]) -> Iterator[Batch]:
 
 
 def compared(
-    database: ImportTarget, batch: Batch, ids: IntArray, changes: ChangedRows | None = None
-) -> RefreshRows:
-    """Return a batch's rows for the entities ``ids``, with the values that differ marked."""
-    rows = RefreshRows(tuple(batch.names[0]), ids, batch.ends, as_stored(batch))
-    stored, names = np.flatnonzero(ids < NEW), list(rows.properties)
-    rows.differs = {name: np.zeros(len(ids), np.bool_) for name in names}
-    for some, page in read_pages(database, ids[stored], names, of_nodes=not batch.ends):
-        for name, values in zip(names, page, strict=True):
-            wanted = rows.properties[name].take(stored[some])
-            rows.differs[name][stored[some]] = cell_hashes(values) != cell_hashes(wanted)
-    for name, mask in changes.omitted.items() if changes else ():
-        assert changes is not None
+    database: ImportTarget, matched: Sequence[MatchedRows], *, of_nodes: bool
+) -> list[RefreshRows]:
+    """Return the rows of each batch, with the values marked that differ from the stored ones."""
+    found = [
+        RefreshRows(tuple(batch.names[0]), ids, batch.ends, as_stored(batch))
+        for batch, ids, _ in matched
+    ]
+    reads = [(rows.ids[rows.ids < NEW], list(rows.properties)) for rows in found]
+    answers = read_each(database, reads, of_nodes=of_nodes)
+    for (batch, ids, changes), rows, pages in zip(matched, found, answers, strict=True):
+        stored = np.flatnonzero(ids < NEW)
+        rows.differs = {name: np.zeros(len(ids), np.bool_) for name in rows.properties}
+        for some, page in pages:
+            for name, values in zip(rows.properties, page, strict=True):
+                wanted = rows.properties[name].take(stored[some])
+                rows.differs[name][stored[some]] = cell_hashes(values) != cell_hashes(wanted)
+        if changes:
+            _keep_omitted_values(rows, batch, changes)
+    return found
+
+
+def _keep_omitted_values(rows: RefreshRows, batch: Batch, changes: ChangedRows) -> None:
+    for name, mask in changes.omitted.items():
         is_omitted = mask[changes.new_changes[batch.lines - 1]]
-        if (ids[is_omitted] >= NEW).any():
+        if (rows.ids[is_omitted] >= NEW).any():
             raise changes.table.lacks_value(name)
         rows.differs[name][is_omitted] = False
-    return rows
 
 
 class NodeChanges:
@@ -74,7 +103,7 @@ class NodeChanges:
 
     def add(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
         """Add the changes of all node tables. Returns, for each table, the node of each change."""
-        found = [self._old_nodes(changes) for changes in tables]
+        found = self._old_nodes(tables)
         for changes, ids in zip(tables, found, strict=True):
             updated = ids[common(distinct(changes.old_changes), distinct(changes.new_changes))]
             if (updated < 0).any():
@@ -82,40 +111,54 @@ class NodeChanges:
                 raise RefreshNeeded(f"the graph lacks the node of an updated row of {name}")
             self._kept.update(updated.tolist())
             self.deleted.update(ids[ids >= 0].tolist())
-        for changes, ids in zip(tables, found, strict=True):
-            for batch in checked(changes.new.nodes()):
-                numbers = changes.new_changes[batch.lines - 1]
-                ids[numbers] = self._with_inserted(batch, ids[numbers])
-                self._add_rows(compared(self._database, batch, ids[numbers], changes))
+        new = [
+            (batch, changes, ids, changes.new_changes[batch.lines - 1])
+            for changes, ids in zip(tables, found, strict=True)
+            for batch in checked(changes.new.nodes())
+        ]
+        matched = [
+            MatchedRows(batch, ids[numbers], changes) for batch, changes, ids, numbers in new
+        ]
+        self._match_inserted(matched)
+        for (_, _, ids, numbers), rows in zip(new, matched, strict=True):
+            ids[numbers] = self._with_new_ids(rows.ids)
+        self._add_rows(matched)
         self.deleted -= self._kept
         return found
 
-    def _old_nodes(self, changes: ChangedRows) -> IntArray:
-        ids, mapping = np.full(changes.count, NOWHERE, np.int64), changes.table.mapping
-        stored = None
-        for batch in checked(changes.old.nodes()):
-            if mapping.key_properties:
-                found = self.find_stored(batch.keys[0])
-            else:
+    def _old_nodes(self, tables: Sequence[ChangedRows]) -> list[IntArray]:
+        """Return, for each table, the node of each change's old row, or ``NOWHERE``."""
+        found = [np.full(changes.count, NOWHERE, np.int64) for changes in tables]
+        keyed = []
+        for changes, ids in zip(tables, found, strict=True):
+            mapping, stored = changes.table.mapping, None
+            for batch in checked(changes.old.nodes()):
+                numbers = changes.old_changes[batch.lines - 1]
+                if mapping.key_properties:
+                    keyed.append((batch.keys[0], ids, numbers))
+                    continue
                 stored = stored or StoredEntities(self._database, mapping.labels[0], of_nodes=True)
-                found = stored.claim_equal((), as_stored(batch), len(batch))
-                if (found < 0).any():  # the graph may have changed one of its properties
+                ids[numbers] = stored.claim_equal((), as_stored(batch), len(batch))
+                if (ids[numbers] < 0).any():  # the graph may have changed one of its properties
                     raise RefreshNeeded(f"no node equals a changed row of {changes.old.table.name}")
-            ids[changes.old_changes[batch.lines - 1]] = found
-        return ids
+        answers = self.find_stored([keys for keys, _, _ in keyed])
+        for (_, ids, numbers), nodes in zip(keyed, answers, strict=True):
+            ids[numbers] = nodes
+        return found
 
-    def _with_inserted(self, batch: Batch, ids: IntArray) -> IntArray:
-        """Give the inserted rows their ids. As in a refresh, a row takes the node with its key."""
-        inserted = np.flatnonzero(ids < 0)
-        if batch.match_by and len(inserted):
-            found = self.find_stored(batch.keys[0].take(inserted))
+    def _match_inserted(self, matched: Sequence[MatchedRows]) -> None:
+        """As in a refresh, an inserted row takes the node that has its key."""
+        keyed = [
+            (batch, ids, np.flatnonzero(ids < 0)) for batch, ids, _ in matched if batch.match_by
+        ]
+        answers = self.find_stored([batch.keys[0].take(inserted) for batch, _, inserted in keyed])
+        for (batch, ids, inserted), found in zip(keyed, answers, strict=True):
             for row, node in zip(inserted.tolist(), found.tolist(), strict=True):
                 if node >= 0 and node not in self._kept:
                     self._kept.add(node)
                     ids[row] = node
                     for label in batch.names[0][1:]:
                         self.gained_labels[label].append(node)
-        return self._with_new_ids(ids)
 
     def _with_new_ids(self, ids: IntArray) -> IntArray:
         count = int(np.count_nonzero(ids < 0))
@@ -123,10 +166,11 @@ class NodeChanges:
         self._created_count += count
         return ids
 
-    def _add_rows(self, rows: RefreshRows) -> None:
-        changes = self.labels[rows.names[0]]
-        changes.rows.append(rows)
-        changes.row_count += len(rows.ids)
+    def _add_rows(self, matched: Sequence[MatchedRows]) -> None:
+        for rows in compared(self._database, matched, of_nodes=True):
+            changes = self.labels[rows.names[0]]
+            changes.rows.append(rows)
+            changes.row_count += len(rows.ids)
         self._new_keys.clear()
 
     def add_implied(self, tables: Sequence[ChangedRows]) -> None:
@@ -136,26 +180,29 @@ class NodeChanges:
             for changes in tables:
                 for batch in checked(changes.new.implied_nodes(seen, with_properties)):
                     batch = batch.take(np.unique(batch.keys[0].texts(), return_index=True)[1])
-                    ids = self._with_new_ids(self.find(batch.keys[0]))
-                    self._add_rows(compared(self._database, replace(batch, keys=()), ids))
+                    ids = self._with_new_ids(self.find(batch.keys[:1])[0])
+                    self._add_rows([MatchedRows(replace(batch, keys=()), ids, None)])
 
-    def find_stored(self, keys: Keys) -> IntArray:
+    def find_stored(self, columns: Sequence[Keys]) -> list[IntArray]:
         """Look nodes up in the graph as it is."""
-        ids = self._existing.nodes_with(keys)
-        if (ids == SEVERAL).any():
-            raise RefreshNeeded(f"several nodes {keys.space} have the same key")
-        return ids
+        found = self._existing.nodes_with_each(columns)
+        for keys, ids in zip(columns, found, strict=True):
+            if (ids == SEVERAL).any():
+                raise RefreshNeeded(f"several nodes {keys.space} have the same key")
+        return found
 
-    def find(self, keys: Keys) -> IntArray:
+    def find(self, columns: Sequence[Keys]) -> list[IntArray]:
         """Look nodes up in the graph as it will be."""
-        assert keys.identity is not None
-        key = keys.identity.label, keys.identity.properties
-        written = self.new_keys(key)
-        ids = np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64)
-        if len(others := np.flatnonzero(ids == NOWHERE)):
-            stored = self.find_stored(keys.take(others))
-            ids[others] = np.where(np.isin(stored, self.losing(key)), NOWHERE, stored)
-        return ids
+        found, others = [], []
+        for keys in columns:
+            written = self.new_keys(node_key(keys))
+            found.append(np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64))
+            others.append(keys.take(np.flatnonzero(found[-1] == NOWHERE)))
+        for keys, ids, stored in zip(others, found, self.find_stored(others), strict=True):
+            if len(stored):
+                is_lost = np.isin(stored, [*self.deleted, *self.rekeyed(node_key(keys))])
+                ids[ids == NOWHERE] = np.where(is_lost, NOWHERE, stored)
+        return found
 
     def _rows_with(self, key: NodeKey) -> Iterator[RefreshRows]:
         for changes in self.labels.values():
@@ -174,9 +221,13 @@ class NodeChanges:
                         found[KEY_SEPARATOR.join(map(id_text, values))] = node
         return self._new_keys[key]
 
-    def losing(self, key: NodeKey) -> list[int]:
-        """The stored nodes that are deleted, or whose value of ``key`` changes."""
-        ids = list(self.deleted)
+    def deleted_by_label(self) -> dict[str, list[int]]:
+        rows = self._database.run(_BY_LABEL, {"ids": list(self.deleted)}) if self.deleted else []
+        return {row[0]: row[1] for row in rows}
+
+    def rekeyed(self, key: NodeKey) -> list[int]:
+        """The stored nodes whose value of ``key`` changes."""
+        ids = []
         for rows in self._rows_with(key):
             ids += rows.ids[np.any([rows.differs[name] for name in key[1]], axis=0)].tolist()
         return ids

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
+from itertools import chain
 from typing import Any, Final
 
 import numpy as np
@@ -16,7 +17,14 @@ from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import Batch, Keys, Matching
 from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
 from rayft.actors.tools.transfer.follow.followed_table import ChangedRows, Link, links_of
-from rayft.actors.tools.transfer.follow.node_changes import NodeChanges, NodeKey, checked, compared
+from rayft.actors.tools.transfer.follow.node_changes import (
+    MatchedRows,
+    NodeChanges,
+    NodeKey,
+    checked,
+    compared,
+    node_key,
+)
 from rayft.actors.tools.transfer.id_table import NOWHERE
 from rayft.actors.tools.transfer.importer import not_found
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
@@ -75,40 +83,61 @@ class RelationshipChanges:
     def _at_nodes(self, link: Link, end: int, nodes: Sequence[int]) -> dict[int, tuple[int, int]]:
         return self.stored(link, f"id({_NODES[end]}) = value", nodes)
 
-    def _end_nodes(self, keys: Keys) -> IntArray:
-        ids = self._nodes.find(keys)
-        if self._missing is not None:
-            note_missing(self._missing, keys, ids)
-        elif (ids < 0).any():
-            raise RefreshNeeded(not_found(keys, int(ids.argmin()), False))
-        return ids
+    def _end_nodes(self, columns: Sequence[Keys]) -> Iterator[IntArray]:
+        found = self._nodes.find(columns)
+        for keys, ids in zip(columns, found, strict=True):
+            if self._missing is not None:
+                note_missing(self._missing, keys, ids)
+            elif (ids < 0).any():
+                raise RefreshNeeded(not_found(keys, int(ids.argmin()), False))
+        return iter(found)
 
-    def add_references(self, changes: ChangedRows, nodes: IntArray) -> None:
-        """Add the foreign keys of a node table. ``nodes`` has the node of each change."""
+    def add_references(self, tables: Sequence[ChangedRows], nodes: Sequence[IntArray]) -> None:
+        """Add the foreign keys of node tables. ``nodes`` has the node of each of their changes."""
+        batches = [list(checked(changes.new.relationships())) for changes in tables]
+        referred = [
+            keys for batch in chain(*batches) if (keys := _referred_keys(batch)) is not None
+        ]
+        other_nodes = self._end_nodes(referred)
+        with_nodes: list[tuple[Batch, IntArray]] = []
+        removals: list[RefreshRows] = []
+        for changes, ids, of_table in zip(tables, nodes, batches, strict=True):
+            resolved = ResolvedKeys(is_followed=True)
+            with_nodes += self._link(changes, ids, of_table, other_nodes, resolved)
+            removals += resolved.removals(self._database)
+        self.foreign_keys += [*stored_foreign_keys(self._database, with_nodes), *removals]
+        self.deleted -= self._kept
+
+    def _link(
+        self,
+        changes: ChangedRows,
+        nodes: IntArray,
+        batches: Sequence[Batch],
+        other_nodes: Iterator[IntArray],
+        resolved: ResolvedKeys,
+    ) -> Iterator[tuple[Batch, IntArray]]:
+        """Give one table's nodes their relationships. Yields each batch with its rows' nodes.
+
+        Each batch that refers to nodes takes those from ``other_nodes``.
+        """
         own_nodes = nodes[changes.new_changes]
         stored = own_nodes[own_nodes < NEW].tolist()
         links = {(one.type, one.labels): one for one in links_of(changes.table.mapping)}
         # For each link, the relationships of each stored node.
         present = {link: self._by_own_node(link, stored) for link in links.values()}
         self.deleted.update(*(ids for by_node in present.values() for ids in by_node.values()))
-        resolved = ResolvedKeys(is_followed=True)
-        for batch in checked(changes.new.relationships()):
-            own, own_end = own_nodes[batch.lines - 1], batch.own_end
-            assert own_end is not None
+        for batch in batches:
+            own = own_nodes[batch.lines - 1]
             others, linked = own, own[:0]
-            if batch.matching is not Matching.REMOVE:
-                keys = batch.keys[1 - own_end]
-                assert keys.identity is not None
-                labels = changes.table.mapping.labels[0], keys.identity.label
-                link = links[batch.names[0][0], labels[::-1] if own_end else labels]
-                others = self._end_nodes(keys)
+            if (keys := _referred_keys(batch)) is not None:
+                labels = changes.table.mapping.labels[0], node_key(keys)[0]
+                link = links[batch.names[0][0], labels[::-1] if batch.own_end else labels]
+                others = next(other_nodes)
                 self._refer(link, own[others >= 0], others[others >= 0], present[link])
                 linked = np.array(sorted(present[link]), np.int64)
             batch = replace(batch, ends=[own, others])
-            self.foreign_keys += stored_foreign_keys(self._database, batch, own)
             resolved.add(batch, own, linked)
-        self.foreign_keys += resolved.removals(self._database)
-        self.deleted -= self._kept
+            yield batch, own
 
     def _by_own_node(self, link: Link, nodes: list[int]) -> dict[int, list[int]]:
         own_end, found = link.ends.index(None), defaultdict(list)
@@ -133,21 +162,27 @@ class RelationshipChanges:
     def add_tables(self, tables: Sequence[ChangedRows]) -> None:
         """Add the changes of the tables whose rows are relationships."""
         found = [self._old_relationships(changes) for changes in tables]
+        new = [
+            (batch, changes, old)
+            for changes, old in zip(tables, found, strict=True)
+            for batch in checked(changes.new.relationships())
+        ]
+        end_nodes = self._end_nodes([keys for batch, _, _ in new for keys in batch.keys])
         pending = []
-        for changes, old in zip(tables, found, strict=True):
-            self.deleted.update(old[old >= 0].tolist())
-            for batch in checked(changes.new.relationships()):
-                ends = list(map(self._end_nodes, batch.keys))
-                batch = replace(batch, keys=(), ends=ends).take(np.minimum(*ends) >= 0)
-                ids = old[changes.new_changes[batch.lines - 1]]
-                for row, pair in enumerate(_pairs(batch.ends)):
-                    if self._ends.get(ids.item(row)) != pair:
-                        ids[row] = NEW
-                self._kept.update(ids[ids < NEW].tolist())
-                pending.append((changes, batch, ids))
-        for changes, batch, ids in pending:
+        for batch, changes, old in new:
+            ends = [next(end_nodes) for _ in batch.keys]
+            batch = replace(batch, keys=(), ends=ends).take(np.minimum(*ends) >= 0)
+            ids = old[changes.new_changes[batch.lines - 1]]
+            for row, pair in enumerate(_pairs(batch.ends)):
+                if self._ends.get(ids.item(row)) != pair:
+                    ids[row] = NEW
+            self._kept.update(ids[ids < NEW].tolist())
+            pending.append((batch, ids, changes))
+        for batch, ids, changes in pending:
             self._take_over(changes, batch, ids)
-            rows = compared(self._database, batch, ids, changes)
+        for rows in compared(
+            self._database, [MatchedRows(*one) for one in pending], of_nodes=False
+        ):
             self.types[rows.names[0]].rows.append(rows)
         self.deleted -= self._kept
 
@@ -177,7 +212,8 @@ class RelationshipChanges:
         key = [mapping.column(name).name for name in mapping.own_columns(identity)]
         ids = np.full(changes.count, NOWHERE, np.int64)
         for batch in checked(_old_batches(changes.old, known)):
-            ends = {end: self._nodes.find_stored(batch.keys[end]) for end in known}
+            end_nodes = self._nodes.find_stored([batch.keys[end] for end in known])
+            ends = dict(zip(known, end_nodes, strict=True))
             if known:
                 tests = (f"id({_NODES[end]}) = value[{n}]" for n, end in enumerate(known))
                 values = [[*pair] for pair in set(_pairs([*ends.values()])) if min(pair) >= 0]
@@ -210,9 +246,13 @@ class RelationshipChanges:
 
         That takes a foreign key that is not enforced, or a key that passes from row to row.
         """
+        deleted = self._nodes.deleted_by_label() if links else {}
         for link in links:
             for end, reference in enumerate(link.ends):
-                nodes = self._nodes.losing((reference.label, reference.key)) if reference else []
+                if reference is None:
+                    continue
+                rekeyed = self._nodes.rekeyed((reference.label, reference.key))
+                nodes = [*deleted.get(reference.label, ()), *rekeyed]
                 for one, ends in self._at_nodes(link, end, nodes).items():
                     goes_with_row = not link.ends[1 - end] and ends[1 - end] in self._nodes.deleted
                     if not (goes_with_row or one in self.deleted or one in self._kept):
@@ -225,10 +265,14 @@ class RelationshipChanges:
 
 def note_missing(missing: MissingNodes, keys: Keys, ids: IntArray) -> None:
     """Note the keys for which ``ids`` has no node."""
-    assert keys.identity is not None
     if len(rows := np.flatnonzero(ids < 0)):
-        key = keys.identity.label, keys.identity.properties
-        missing.setdefault(key, set()).update(keys.take(rows).texts())
+        missing.setdefault(node_key(keys), set()).update(keys.take(rows).texts())
+
+
+def _referred_keys(batch: Batch) -> Keys | None:
+    """The keys that a batch of foreign keys refers to, or None if they are null."""
+    assert batch.own_end is not None
+    return None if batch.matching is Matching.REMOVE else batch.keys[1 - batch.own_end]
 
 
 def _old_batches(old: MappedTable, known: list[int]) -> Iterator[Batch]:

@@ -24,11 +24,13 @@ from rayft.graph.errors import ErrorText, GraphError
 
 __all__ = ["ChangeStream", "FollowedPlan"]
 
-# The pause after a write, in which further transactions gather. If only the position has advanced,
-# the pause is longer.
+# The least time from the start of one write to the start of the next. Transactions also gather
+# during a write, so a slow write is followed by no pause. If only the position has advanced, the
+# time is longer.
 _GATHER_SECONDS: Final = 0.1
-_GATHER_SECONDS_MAX: Final = 2.0
 _IDLE_SECONDS: Final = 0.5
+# How long after a write the follower may go on reading messages that have arrived already.
+_READ_SECONDS_MAX: Final = 2.0
 _POLL_SECONDS: Final = 0.05
 _CHECK_SECONDS: Final = 5.0  # how often an idle follower looks at the catalog and at the graph
 _CHANGED: Final = "the definition of a table has changed"
@@ -58,21 +60,22 @@ class ChangeStream:
         self._decoder = PgoutputDecoder()
         self._gatherer = TransactionGatherer(plan.applier, position)
         self._position = position
-        self._written_at = self._checked_at = time.monotonic() - _GATHER_SECONDS
+        self._write_began_at = time.monotonic() - _GATHER_SECONDS
+        self._write_ended_at = self._checked_at = self._write_began_at
         source.start(position)
         progress.advance(position)
 
     def step(self) -> None:
         """Wait briefly for a message, and write if that is due. Raises what ends a session."""
         batch, now = self._gatherer.batch, time.monotonic()
-        waited = now - self._written_at
         pause = _GATHER_SECONDS if batch.transactions else _IDLE_SECONDS
-        is_due = batch.position > self._position and waited >= pause
+        is_due = batch.position > self._position and now - self._write_began_at >= pause
         # A batch takes all that has arrived. So a follower that is behind makes larger batches,
         # and catches up.
         if data := self._source.receive(0 if is_due else _POLL_SECONDS):
             self._gather(data)
-        if batch.is_full or (is_due and (not data or waited > _GATHER_SECONDS_MAX)):
+        has_read_enough = not data or now - self._write_ended_at > _READ_SECONDS_MAX
+        if batch.is_full or (is_due and has_read_enough):
             self._write(self._gatherer.take())
         elif now - self._checked_at > _CHECK_SECONDS and not batch.transactions:
             self._check_catalog()
@@ -104,6 +107,7 @@ class ChangeStream:
     def _write(self, batch: TransactionBatch) -> None:
         """Commit a batch with its position, and then let the source discard it."""
         applier, graph = self._plan.applier, self._graph
+        self._write_began_at = time.monotonic()
         # A change of a table's definition leaves no trace in the stream. It may be within this
         # batch, whose position the graph must then not claim.
         has_changed = self._has_changed()
@@ -127,4 +131,4 @@ class ChangeStream:
             raise RefreshNeeded(_CHANGED)
         self._source.confirm(batch.position)
         self._progress.advance(batch.position, batch.transactions)
-        self._position, self._written_at = batch.position, time.monotonic()
+        self._position, self._write_ended_at = batch.position, time.monotonic()

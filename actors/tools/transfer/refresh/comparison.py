@@ -35,7 +35,7 @@ from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Refr
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import Matcher
 from rayft.actors.tools.transfer.refresh.resolved_keys import ResolvedKeys
-from rayft.actors.tools.transfer.refresh.stored import check_readable, joined_ids, read_pages
+from rayft.actors.tools.transfer.refresh.stored import check_readable, joined_ids, read_each
 from rayft.actors.tools.transfer.table_import import sources_of
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import IntArray
@@ -200,7 +200,7 @@ class TableComparison:
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
     def _compare_foreign_keys(self, batch: Batch, nodes: IntArray, resolved: ResolvedKeys) -> None:
-        self._write_foreign_keys(stored_foreign_keys(self._database, batch, nodes))
+        self._write_foreign_keys(stored_foreign_keys(self._database, [(batch, nodes)]))
         if batch.key_values and batch.single:
             resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
 
@@ -277,17 +277,25 @@ class TableComparison:
 
 
 def stored_foreign_keys(
-    database: ImportTarget, batch: Batch, nodes: IntArray
+    database: ImportTarget, batches: Sequence[tuple[Batch, IntArray]]
 ) -> Iterator[RefreshRows]:
-    """Find the foreign key values that must be written as properties of the rows' ``nodes``.
+    """Find the foreign key values that must be written as properties of the rows' nodes.
 
-    As in an import, a value is stored if it matches no node, or if the property exists already.
+    Each batch comes with the node of each of its rows. As in an import, a value is stored if it
+    matches no node, or if the property exists already.
     """
-    dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
-    old = np.flatnonzero((nodes >= 0) & (nodes < NEW))
-    for name, values in batch.key_values.items():
+    columns = [
+        (batch, nodes, np.flatnonzero((nodes >= 0) & (nodes < NEW)), name)
+        for batch, nodes in batches
+        for name in batch.key_values
+    ]
+    reads = [(nodes[old], [name]) for _, nodes, old, name in columns]
+    answers = read_each(database, reads, of_nodes=True)
+    for (batch, nodes, old, name), pages in zip(columns, answers, strict=True):
+        values = batch.key_values[name]
+        dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
         differs = dangles & (nodes >= 0) & ~values.null_mask()
-        for some, (stored,) in read_pages(database, nodes[old], [name], of_nodes=True):
+        for some, (stored,) in pages:
             is_kept = ~stored.null_mask()
             rows = old[some][is_kept]
             differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))

@@ -20,13 +20,18 @@ from rayft.graph.library.procedures.bulk_reads import (
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["StoredEntities", "check_readable", "joined_ids", "read_pages"]
+__all__ = ["Pages", "StoredEntities", "check_readable", "joined_ids", "read_each", "read_pages"]
+
+# Each page is a slice of the ids that were asked for, and a column for each property.
+Pages = Iterator[tuple[slice, list[Vector]]]
 
 _SCAN: Final = f"CALL {SCAN}($nodes, $name, $start) YIELD page, following RETURN page, following"
 _READ: Final = f"CALL {READ}($nodes, $ids, $keys) YIELD page RETURN page"
+_READ_EACH: Final = f"UNWIND $calls AS c CALL {READ}($nodes, c[0], c[1]) YIELD page RETURN page"
 _UNREADABLE: Final = f"CALL {UNREADABLE}($nodes, $name, $keys) YIELD key RETURN key"
 _FIRST_PAGE_ROWS: Final = 1_000
 _PAGE_BYTES: Final = 2 * 2**20
+_SHARED_PAGES_MAX: Final = 32  # in one answer
 
 
 class StoredEntities:
@@ -83,19 +88,49 @@ def check_readable(
 
 def read_pages(
     database: ImportTarget, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
-) -> Iterator[tuple[slice, list[Vector]]]:
-    """Read the properties ``keys`` of entities in pages. Yields (slice of ``ids``, columns)."""
+) -> Pages:
+    """Read the properties ``keys`` of entities in pages."""
+    return _pages(database, ids, keys, of_nodes, None)
+
+
+def read_each(
+    database: ImportTarget, reads: Sequence[tuple[IntArray, Sequence[str]]], *, of_nodes: bool
+) -> Iterator[Pages]:
+    """Do ``read_pages`` for pairs of ids and keys. Their first pages share round trips."""
+    for start in range(0, len(reads), _SHARED_PAGES_MAX):
+        some = reads[start : start + _SHARED_PAGES_MAX]
+        calls = {
+            number: [_encoded_ids(ids[:_FIRST_PAGE_ROWS]), list(keys)]
+            for number, (ids, keys) in enumerate(some)
+            if len(ids) and keys
+        }
+        parameters = {"nodes": of_nodes, "calls": [*calls.values()]}
+        rows = database.run(_READ_EACH, parameters) if calls else []
+        first_pages = {number: page for number, (page,) in zip(calls, rows, strict=True)}
+        for number, (ids, keys) in enumerate(some):
+            yield _pages(database, ids, keys, of_nodes, first_pages.get(number))
+
+
+def _pages(
+    database: ImportTarget, ids: IntArray, keys: Sequence[str], of_nodes: bool, page: bytes | None
+) -> Pages:
+    """Yield all pages. ``page`` is the first one, if it has been read already."""
     if not keys:
         yield slice(0, len(ids)), []
         return
     start, size = 0, _FIRST_PAGE_ROWS
     while start < len(ids):
-        some = encode_column(Vector(Kind.INT, ids[start : start + size]))
-        ((page,),) = database.run(_READ, {"nodes": of_nodes, "ids": some, "keys": list(keys)})
+        if start or page is None:
+            some = _encoded_ids(ids[start : start + size])
+            ((page,),) = database.run(_READ, {"nodes": of_nodes, "ids": some, "keys": list(keys)})
         columns = decode_page(page)
         count = len(columns[0])
         yield slice(start, start + count), columns
         start, size = start + count, min(PAGE_ROWS_MAX, 1 + count * _PAGE_BYTES // len(page))
+
+
+def _encoded_ids(ids: IntArray) -> bytes:
+    return encode_column(Vector(Kind.INT, ids))
 
 
 def joined_ids(parts: Sequence[IntArray]) -> IntArray:

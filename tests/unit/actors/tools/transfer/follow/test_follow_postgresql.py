@@ -210,6 +210,37 @@ def test_a_batch_has_four_writes_however_many_tables_it_changes(db, source, monk
     assert dump(db) == fresh_import(source.address)
 
 
+def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
+    db, source, monkeypatch
+):
+    names = [f"t{number}" for number in range(12)]
+    source.run(SHOP)
+    for name in names:
+        source.run(f"CREATE TABLE {name} (id int PRIMARY KEY, v int)")
+        source.run(f"INSERT INTO {name} VALUES (1, 0), (2, 0)")
+        source.run(f"CREATE TABLE {name}_notes (id int PRIMARY KEY, about int REFERENCES {name})")
+    difference, reads = applier.Applier.difference, []
+
+    def counted(self, graph, *rest):
+        def run(text, parameters):
+            reads.append(text)
+            return graph.run(text, parameters)
+
+        return difference(self, SimpleNamespace(run=run), *rest)
+
+    monkeypatch.setattr(applier.Applier, "difference", counted)
+    changes = [
+        f"UPDATE {name} SET v = id; INSERT INTO {name}_notes VALUES (1, 2)" for name in names
+    ]
+    with db.follow(source.address) as follower:
+        source.run(";".join([*changes, "DELETE FROM t3 WHERE id = 1"]))
+        follower.catch_up()
+        assert follower.status().refreshes == 1
+    # Old keys, inserted keys, properties, the deleted node's labels, and its one kind of reference.
+    assert len(reads) == 5
+    assert dump(db) == fresh_import(source.address)
+
+
 def test_a_signal_stops_the_command_within_a_call_of_the_driver(db, source, monkeypatch, capsys):
     source.run(SHOP)
     step, signals = stream.ChangeStream.step, [signal.SIGTERM]
