@@ -37,7 +37,7 @@ from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
 from rayft.graph.cypher.statements.prepared import Executable, Prepared, Shape
-from rayft.graph.cypher.syntax import Mode, ShowCommand
+from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError
 from rayft.graph.in_transactions import BatchedStatement, BatchStep, pieces_of
@@ -67,6 +67,9 @@ _SHAPES_MAX = 1_000
 # The longest statement text that is cached. Without a limit, 1,000 texts of the maximum length that
 # the parser accepts would fill a gibibyte.
 KEPT_CHARS_MAX = 16_384
+
+# A statement's text. It is wrapped in a tuple if the statement is prepared without the optimizer.
+_Key = str | tuple[str]
 
 
 class Engine:
@@ -107,7 +110,7 @@ class Engine:
         # Whether statements that name no version have Memgraph's semantics. Set it before use.
         self.memgraph = False
         self._lock = threading.Lock()
-        self._texts: OrderedDict[str, Prepared] = OrderedDict()
+        self._texts: OrderedDict[_Key, Prepared] = OrderedDict()
         self._shapes: OrderedDict[str, Prepared] = OrderedDict()
 
     @cached_property
@@ -116,40 +119,38 @@ class Engine:
 
         return procedure_library(*self._given, self.user_functions, self._forget)
 
-    def prepare(self, text: str, read_only: bool = False) -> Prepared:
+    def prepare(self, text: str, read_only: bool = False, is_optimized: bool = True) -> Prepared:
         """Parse and analyse a statement, or take it from the cache.
 
         With ``read_only``, user-defined procedures are treated as read-only, so calling one does
-        not make the statement a write.
+        not make the statement a write. Without ``is_optimized``, the statement is prepared as if it
+        had ``CYPHER optimizer=off``.
 
         Raises:
             CypherError: the text is wrong; the message shows where.
         """
         if read_only and (other := self.read_only_engine) is not None:
             other.default_version, other.memgraph = self.default_version, self.memgraph
-            return other.prepare(text)
+            return other.prepare(text, is_optimized=is_optimized)
+        key: _Key = text if is_optimized else (text,)
         try:
-            self._texts.move_to_end(text)
-            return self._texts[text]
+            self._texts.move_to_end(key)
+            return self._texts[key]
         except KeyError:  # not cached, or another thread has just evicted it
             pass
         try:
-            prepared = self._prepare(text)
+            prepared = self._prepare(text, is_optimized)
         except CypherError:
             if self.read_only_engine is None:
                 raise
             # Retry with read-only procedures, which may also be called inside an expression.
-            prepared = self.prepare(text, read_only=True)
+            prepared = self.prepare(text, read_only=True, is_optimized=is_optimized)
         if len(text) <= KEPT_CHARS_MAX:
             with self._lock:
-                self._texts[text] = prepared
+                self._texts[key] = prepared
                 if len(self._texts) > _TEXTS_MAX:
                     self._texts.popitem(last=False)
         return prepared
-
-    def prepare_unoptimized(self, text: str, read_only: bool = False) -> Prepared:
-        """Prepare a statement that runs within one that has ``CYPHER optimizer=off``."""
-        return self.prepare(f"CYPHER optimizer=off {text}", read_only)
 
     def planned_read(self, text: str, root: Root) -> tuple[Prepared, Executable] | None:
         """Return a cached read statement and its plan, or None if either is not cached.
@@ -174,7 +175,9 @@ class Engine:
             self._shapes.clear()
         return f"Query caches successfully cleared of {count} queries."
 
-    def _prepare(self, text: str) -> Prepared:
+    def _prepare(self, text: str, is_optimized: bool) -> Prepared:
+        if not is_optimized:  # such statements are rare, and share no shapes
+            return self._make(text, {}, is_optimized=False)
         key, literals = normalise(text)
         if (known := self._cached_shape(key)) is None:
             try:
@@ -213,7 +216,7 @@ class Engine:
                 if len(self._shapes) > _SHAPES_MAX:
                     self._shapes.popitem(last=False)
 
-    def _make(self, text: str, literals: Mapping[str, Any]) -> Prepared:
+    def _make(self, text: str, literals: Mapping[str, Any], is_optimized: bool = True) -> Prepared:
         statement = parse(text, self._own_names, self.default_version, memgraph=self.memgraph)
         if isinstance(statement, Command):
             raise _not_for_engine(statement.name)
@@ -228,6 +231,8 @@ class Engine:
                 raise _not_for_engine(f"SHOW {show.upper()}")
             columns = SHOW_COLUMNS[show]
             statement = show_query(statement, columns, SHOWN_COLUMNS.get(show, ()), text)
+        if isinstance(statement, Query) and not is_optimized:
+            statement = replace(statement, is_optimized=False)
         analysed = analyse(
             statement,
             text,

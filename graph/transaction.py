@@ -290,7 +290,7 @@ class Transaction:
         context = Context(self.root, parameters, now, self.random, budget.check, budget)
         context.begun, context.prepare = self.began, self._engine.prepare
         if not prepared.shape.is_optimized:
-            context.prepare = self._engine.prepare_unoptimized
+            context.prepare = partial(self._engine.prepare, is_optimized=False)
         if prepared.virtual_ids is not None:
             context.cache[Context.virtual_ids] = prepared.virtual_ids
         return Execution(context, budget, prepared.argument, limits.chunk_rows, profile=profile)

@@ -11,7 +11,7 @@ from rayft.graph.cypher.planner import planner, writes
 from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.rules.rewrite import RULES
 from rayft.graph.engine import Engine
-from rayft.graph.errors import CypherSyntaxError
+from rayft.graph.errors import CypherArgumentError, CypherSyntaxError
 from tests.unit.graph.engine_support import Graph
 
 OFF = "CYPHER optimizer=off "
@@ -55,6 +55,17 @@ def test_the_option_avoids_a_fault_in_any_optional_method(text, monkeypatch):
     monkeypatch.setattr(transaction, "run_piece", faulty)
     monkeypatch.setattr(writes, "_fast_way", faulty)
     assert graph.column(OFF + text) == ANSWERS[text]
+
+
+def test_a_nested_statement_has_its_own_text_and_options():
+    graph, call = Graph(), "CALL apoc.cypher.run($inner, {}) YIELD value RETURN value.one"
+    assert graph.column(OFF + call, inner="CYPHER optimizer=on RETURN 1 AS one") == [1]
+    messages = []
+    for options in ("", OFF):
+        with pytest.raises(CypherArgumentError) as caught:
+            graph.column(options + call, inner="RETURN 1 + nobody AS one")
+        messages.append(str(caught.value))
+    assert messages[0] == messages[1]
 
 
 def test_a_misspelt_value_is_refused():
