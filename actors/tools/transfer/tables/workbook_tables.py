@@ -57,7 +57,7 @@ def workbook_tables(path: Path) -> list[Table]:
     try:
         with path.open("rb") as file:
             book = python_calamine.CalamineWorkbook.from_filelike(file)
-            sheets = {name: _rows(book.get_sheet_by_name(name)) for name in book.sheet_names}
+            sheets = {name: _rows(book, name) for name in book.sheet_names}
             visible = python_calamine.SheetVisibleEnum.Visible
             hidden = {sheet.name for sheet in book.sheets_metadata if sheet.visible != visible}
     except python_calamine.CalamineError as error:
@@ -103,13 +103,20 @@ def _cells_without_values(path: Path) -> Iterator[str]:
         )
 
 
-def _rows(sheet: Any) -> list[tuple[int, list[Any]]]:
+def _rows(book: Any, name: str) -> list[tuple[int, list[Any]]]:
     """Return a sheet's non-empty rows with their numbers.
 
-    Vertically merged cells all get the value of the top cell.
+    Vertically merged cells all get the value of the top cell, except in OpenDocument files.
     """
+    import python_calamine
+
+    try:
+        sheet = book.get_sheet_by_name(name, load_merged_cells=True)
+        merged = sheet.merged_cell_ranges
+    except python_calamine.MergedCellsNotSupported:
+        sheet, merged = book.get_sheet_by_name(name, load_merged_cells=False), []
     cells = sheet.to_python(skip_empty_area=False)
-    for (top, left), (bottom, right) in sheet.merged_cell_ranges or ():
+    for (top, left), (bottom, right) in merged:
         for row in cells[top + 1 : bottom + 1] if left == right else ():
             if left < len(row) and any(cell != "" for cell in row):
                 row[left] = cells[top][left]

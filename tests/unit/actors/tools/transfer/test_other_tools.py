@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime
 import sqlite3
+import zipfile
 from contextlib import closing
 from typing import Any
 
@@ -134,6 +135,29 @@ def test_a_workbook_that_a_program_wrote(command: Command) -> None:
     command("people.xlsx")
     assert command.nodes("Person") == [{"team": "red", "id": 1}, {"team": "red", "id": 2}]
     assert "no spreadsheet has calculated" in command.said and "'Read me'" in command.said
+
+
+def test_an_opendocument_spreadsheet(command: Command) -> None:
+    cell = '<table:table-cell office:value-type="string"><text:p>{}</text:p></table:table-cell>'
+    rows = [["id", "name"], ["a", "Ada"]]
+    table = "".join(
+        f"<table:table-row>{''.join(map(cell.format, r))}</table:table-row>" for r in rows
+    )
+    spaces = " ".join(
+        f'xmlns:{name}="urn:oasis:names:tc:opendocument:xmlns:{name}:1.0"'
+        for name in ("office", "table", "text")
+    )
+    with zipfile.ZipFile("people.ods", "w") as archive:
+        archive.writestr("mimetype", "application/vnd.oasis.opendocument.spreadsheet")
+        archive.writestr("META-INF/manifest.xml", "<manifest/>")
+        archive.writestr(
+            "content.xml",
+            f"<office:document-content {spaces}><office:body><office:spreadsheet>"
+            f'<table:table table:name="Sheet1">{table}</table:table>'
+            "</office:spreadsheet></office:body></office:document-content>",
+        )
+    command("people.ods")
+    assert command.nodes("Person") == [{"id": "a", "name": "Ada"}]
 
 
 def test_padded_keys_are_found_again(command: Command) -> None:
