@@ -89,7 +89,7 @@ _KNOWN_FIELDS: dict[type, str] = {
         "every test weight total distinct_from count longest heaviest"
     ),
     p.Sort: "items",
-    p.Top: "items limit skip presorted",
+    p.Top: "items limit skip presorted exhaust",
     p.Union: "parts names",
     p.Unwind: "source variable needed",
     p.Update: "items",

@@ -145,7 +145,10 @@ def _top(compiler: Compiler, plan: p.Top, outer: Columns) -> tuple[Operator, Col
     limit = compiler.expression(plan.limit, {})
     skip = compiler.optional(plan.skip, {})
     streams = streams_in_order(plan.input, renumbered=False)
-    return sorting.TopOperator(source, plan.items, limit, skip, plan.presorted, streams), columns
+    top = sorting.TopOperator(
+        source, plan.items, limit, skip, plan.presorted, streams, plan.exhaust
+    )
+    return top, columns
 
 
 def _limit(compiler: Compiler, plan: p.Limit, outer: Columns) -> tuple[Operator, Columns]:

@@ -70,10 +70,11 @@ class TopOperator(Operator):
 
     Once it has enough rows, it drops those that come after the last of them without sorting them.
 
-    ``presorted``: see ``plan.Top``. ``streams``: the input may be run for each outer row alone.
+    ``plan.Top`` explains ``presorted`` and ``exhaust``. With ``streams``, the input may be run for
+    each outer row alone.
     """
 
-    __slots__ = ("input", "items", "limit", "presorted", "skip", "streams")
+    __slots__ = ("exhaust", "input", "items", "limit", "presorted", "skip", "streams")
 
     def __init__(
         self,
@@ -83,6 +84,7 @@ class TopOperator(Operator):
         skip: Compiled | None,
         presorted: int,
         streams: bool,
+        exhaust: bool,
     ) -> None:
         self.input = input
         self.items = items
@@ -90,12 +92,15 @@ class TopOperator(Operator):
         self.skip = skip
         self.presorted = presorted
         self.streams = streams
+        self.exhaust = exhaust
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         partition = execution.partition
         skips = row_counts(self.skip, execution, "SKIP")
         limits = row_counts(self.limit, execution, "LIMIT")
         assert limits is not None
+        if not (any(limits) or self.exhaust):
+            return
         wanted = max(limits, default=0) + max(skips or (), default=0)
         sorter = _sorter(self.items, execution)
         last: Chunk | None = None  # the last of the top rows so far

@@ -76,13 +76,15 @@ class Sort(Step):
 class Top(Step):
     """Sorts, and keeps only the first ``limit`` rows after ``skip``.
 
-    ``presorted`` is the number of leading items by which the input is already sorted.
+    ``presorted`` is the number of leading items by which the input is already sorted. Without
+    ``exhaust``, the input is known to have no writes, so a limit of 0 need not read it.
     """
 
     items: tuple[tuple[str, bool], ...]
     limit: Expression
     skip: Expression | None
     presorted: int = 0
+    exhaust: bool = True
 
 
 @dataclass(frozen=True, slots=True)

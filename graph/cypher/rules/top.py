@@ -58,10 +58,7 @@ _ROWS_MIN = 32  # drawn: 0..16
 
 
 def top(plan: p.Plan) -> p.Plan:
-    """Fuse a ``Sort`` and the ``Limit`` above it into a ``Top``.
-
-    A sort reads its whole input, so any writes below it still run to completion.
-    """
+    """Fuse a ``Sort`` and the ``Limit`` above it into a ``Top``."""
     if not isinstance(plan, p.Limit) or plan.limit is None:
         return plan
     passed = [] if plan.exhaust else [step for step, _ in _descent(plan, _adds_columns)]
@@ -69,7 +66,8 @@ def top(plan: p.Plan) -> p.Plan:
     steps = [replace(step, rows=plan.rows) for step in reversed(passed)]
     if not isinstance(sort, p.Sort):
         return plan
-    return stacked(steps, p.Top(sort.input, sort.items, plan.limit, plan.skip, rows=plan.rows))
+    fused = p.Top(sort.input, sort.items, plan.limit, plan.skip, exhaust=plan.exhaust)
+    return stacked(steps, replace(fused, rows=plan.rows))
 
 
 def limit_early(plan: p.Plan) -> p.Plan:

@@ -41,8 +41,9 @@ def _without(settings, *prefixes):
 def _restricted(seed, settings, case=None):
     # It also compares plans, which agree only while each sample is the whole graph.
     samples = ("statistics", "restricted.estimates", "cypher.planner.samples")
-    # And it compares the order of rows, which follows the pages of a scan.
+    # And it compares the order of rows, which follows the pages of a scan and of a text index.
     pages = ("restricted.reads._PAGE", "storage.cells.properties._PAGE")
+    pages += ("storage.index.search_entries._WAITING",)
     with applied(_without(settings, "spilling", "aged", *samples, *pages)):
         return restricted.check_seed(seed, given_texts=[case] if case else ())
 

@@ -6,7 +6,7 @@ import pytest
 
 from rayft.graph import transaction
 from rayft.graph.cypher.binder.canonical import Canonicalizer
-from rayft.graph.cypher.codegen import ALWAYS, Generated
+from rayft.graph.cypher.codegen import ALWAYS, NEVER, Generated
 from rayft.graph.cypher.planner import planner, writes
 from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.rules.rewrite import RULES
@@ -66,6 +66,14 @@ def test_a_nested_statement_has_its_own_text_and_options():
             graph.column(options + call, inner="RETURN 1 + nobody AS one")
         messages.append(str(caught.value))
     assert messages[0] == messages[1]
+
+
+@pytest.mark.parametrize("policy", [ALWAYS, NEVER])
+@pytest.mark.parametrize("options", ["", OFF])
+def test_a_limit_of_zero_spares_the_rows_of_a_sort(options, policy, monkeypatch):
+    monkeypatch.setattr(Engine, "code_generation", policy)
+    text = "UNWIND [1, 0] AS x RETURN 1 / x AS y ORDER BY y SKIP 1 LIMIT $k"
+    assert Graph().column(options + text, k=0) == []
 
 
 def test_a_misspelt_value_is_refused():

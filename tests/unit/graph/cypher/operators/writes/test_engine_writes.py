@@ -173,6 +173,12 @@ _CASES: list[tuple[str, list[str], list[Any], list[Any]]] = [
         [],
     ),
     (
+        "nor does it after a sort",
+        ["UNWIND range(1, 5) AS i CREATE (n:N {i: i}) WITH n RETURN n ORDER BY n.i LIMIT 0"],
+        [(["N"], {"i": i}) for i in range(1, 6)],
+        [],
+    ),
+    (
         "unions write in all parts",
         ["CREATE (a:A) RETURN 1 AS x UNION CREATE (b:B) RETURN 1 AS x"],
         [(["A"], {}), (["B"], {})],
