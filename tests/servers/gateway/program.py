@@ -1,20 +1,16 @@
 """The process of ``running.GatewayProcess``: a real ``Gateway``, and a server that pretends.
 
-    python -m tests.servers.gateway.program DIRECTORY SETTINGS LIMITS [PORT]
-
-SETTINGS is a JSON object of fields of ``BoltSettings``, LIMITS of constants of ``actors.limits``.
-Two more of them are for this program: ``"servers": "real"`` starts three real servers instead, and
-``"administrator": [name, password]`` switches users on. PORT is chosen if it is not given.
-Prints the gateway's description; ends when stdin does.
+The settings are fields of ``BoltSettings``, and two more: ``servers="real"`` starts three real
+servers instead, and ``administrator=[name, password]`` switches users on.
 """
 
 from __future__ import annotations
 
 import asyncio
-import json
 import os
 import socket
-import sys
+import tempfile
+from multiprocessing.connection import Connection
 from typing import Any
 
 import uvloop
@@ -30,9 +26,10 @@ from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.gateway import Gateway
 from rayft.actors.database.rpc.introduction import Introduction
 from tests.servers.gateway.pretending import PretendingServer
+from tests.servers.gateway.real_servers import RealServers
 
 
-async def main(directory: str, settings: dict[str, Any], port: int) -> None:
+async def _serve(parent: Connection, directory: str, settings: dict[str, Any]) -> None:
     if "origins" in settings:
         settings["origins"] = tuple(settings["origins"])
     real = settings.pop("servers", "") == "real"
@@ -50,16 +47,13 @@ async def main(directory: str, settings: dict[str, Any], port: int) -> None:
         BoltSettings(**settings),
         asyncio.get_running_loop(),
     )
-    if not port:
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
     description = await gateway.start("127.0.0.1", port, f"127.0.0.1:{port}")
-    print(json.dumps(description), flush=True)
+    parent.send(description)
     if "refused" in description:
         return
     if real:
-        from tests.servers.gateway.real_servers import RealServers
-
         servers = RealServers(gateway)
         handle = servers.introductions()[0].handle
         itself = Introduction(handle=handle, **description)
@@ -73,12 +67,15 @@ async def main(directory: str, settings: dict[str, Any], port: int) -> None:
         itself = Introduction(handle=server, **description)
         await gateway.introduce([Introduction("server", 1, 1, server), itself])
         gateway.announce(1, 1, 1, 2)
-    await asyncio.get_running_loop().run_in_executor(None, sys.stdin.read)
+    await asyncio.get_running_loop().run_in_executor(None, parent.poll, None)
 
 
-if __name__ == "__main__":
-    for name, value in json.loads(sys.argv[3]).items():
+def main(parent: Connection, directory: str, settings, changed_limits, environment) -> None:
+    """Send the gateway's description to ``parent``, and serve until that connection ends."""
+    os.environ.clear()
+    os.environ.update(environment)
+    tempfile.tempdir = None
+    for name, value in changed_limits.items():
         assert hasattr(limits, name)
         setattr(limits, name, value)
-    port = int(sys.argv[4]) if len(sys.argv) > 4 else 0
-    uvloop.run(main(sys.argv[1], json.loads(sys.argv[2]), port))
+    uvloop.run(_serve(parent, directory, settings))

@@ -22,6 +22,8 @@ sys.path.insert(0, str(Path(__file__).parents[2] / "unit/actors"))
 from little_cluster import LittleCluster, Server
 
 PUMP_SECONDS = 0.005
+# After this time without a request, the servers work only at their ticks.
+BUSY_SECONDS = 0.1
 TICK_SECONDS = 0.05
 
 
@@ -31,6 +33,7 @@ class RealServers(LittleCluster):
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._news = asyncio.Event()
+        self._busy_until = 0.0
         super().__init__(3, address="127.0.0.1:7000")
 
     def introductions(self) -> list[Introduction]:
@@ -51,6 +54,7 @@ class RealServers(LittleCluster):
 
         def submit(key: int, data: bytes, *_: int) -> None:
             server.assembly.dispatcher.submit(key, decode_requests(data))
+            self._busy_until = self.now + BUSY_SECONDS
             self._news.set()
 
         return SimpleNamespace(
@@ -76,7 +80,8 @@ class RealServers(LittleCluster):
                 self.tick()
             self._news.clear()
             self.settle()
-            timer = loop.call_later(PUMP_SECONDS, self._news.set)
+            pause = PUMP_SECONDS if self.now < self._busy_until else TICK_SECONDS
+            timer = loop.call_later(pause, self._news.set)
             await asyncio.sleep(0)  # a request from within ``settle`` must not starve other tasks
             await self._news.wait()
             timer.cancel()

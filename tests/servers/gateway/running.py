@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import json
-import subprocess
-import sys
+import multiprocessing
+import os
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -13,10 +12,16 @@ from typing import Any, TypeVar
 import neo4j
 import psutil
 
+from tests.servers.gateway import program
+
 __all__ = ["ROOT", "GatewayProcess", "eventually"]
 
 ROOT = Path(__file__).resolve().parents[3]
 PATIENCE_SECONDS = 60.0
+
+# Importing a gateway takes seconds, so one process does it, and forks all gateways.
+_FORKS = multiprocessing.get_context("forkserver")
+_FORKS.set_forkserver_preload(["tests.servers.gateway.program"])
 
 T = TypeVar("T")
 
@@ -40,16 +45,12 @@ class GatewayProcess:
         self, directory: Path, *, limits: dict[str, float] | None = None, **settings: Any
     ) -> None:
         self.directory = directory
-        program = [sys.executable, "-m", "tests.servers.gateway.program", str(directory)]
-        self.process = subprocess.Popen(
-            [*program, json.dumps(settings), json.dumps(limits or {})],
-            cwd=ROOT,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-        )
-        assert self.process.stdout is not None
-        description = json.loads(self.process.stdout.readline())
+        self._connection, theirs = _FORKS.Pipe()
+        arguments = theirs, str(directory), settings, limits or {}, dict(os.environ)
+        self.process = _FORKS.Process(target=program.main, args=arguments, daemon=True)
+        with theirs:
+            self.process.start()
+        description = self._connection.recv()
         self.refused: str = description.get("refused", "")
         self.port = 0 if self.refused else int(description["address"].rpartition(":")[2])
 
@@ -71,10 +72,9 @@ class GatewayProcess:
         return self
 
     def __exit__(self, *_: object) -> None:
-        assert self.process.stdin is not None
-        self.process.stdin.close()
-        try:
-            self.process.wait(PATIENCE_SECONDS)
-        finally:
-            self.process.kill()
-            self.process.wait()
+        self._connection.close()
+        self.process.join(PATIENCE_SECONDS)
+        has_ended = not self.process.is_alive()
+        self.process.kill()
+        self.process.join()
+        assert has_ended, "the gateway did not end"

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import multiprocessing
 import os
 import subprocess
 import sys
-from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from random import Random
-from typing import Any
 
 import pytest
 
@@ -48,54 +45,47 @@ QUIET = replace(
 )
 
 
-@pytest.fixture(scope="module")
-def processes() -> Iterator[Any]:
-    """One for each core: seeds have nothing to do with one another."""
-    with multiprocessing.get_context("spawn").Pool(os.cpu_count()) as pool:
-        yield pool
-
-
 @pytest.mark.parametrize(
     "first", [0, *(pytest.param(n, marks=pytest.mark.extended) for n in range(BATCH, SEEDS, BATCH))]
 )
-def test_seeds(processes: Any, first: int) -> None:
-    for result in processes.imap(run_seed, range(first, first + BATCH)):
+def test_seeds(first: int) -> None:
+    for result in map(run_seed, range(first, first + BATCH)):
         assert result.failure is None, report(result)
 
 
 @pytest.mark.extended
-def test_seeds_with_many_checkpoints(processes: Any) -> None:
-    results = list(processes.imap(run_with_checkpoints, range(4)))
+def test_seeds_with_many_checkpoints() -> None:
+    results = list(map(run_with_checkpoints, range(4)))
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("checkpoints that merge") for result in results)
 
 
 @pytest.mark.extended
-def test_seeds_with_slow_and_hung_servers(processes):
-    results = list(processes.imap(run_with_ailments, range(4)))
+def test_seeds_with_slow_and_hung_servers():
+    results = list(map(run_with_ailments, range(4)))
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("stopped as status allows") for result in results)
 
 
 @pytest.mark.extended
-def test_seeds_at_a_distance(processes: Any) -> None:
-    results = list(processes.imap(run_with_distance, range(2)))
+def test_seeds_at_a_distance() -> None:
+    results = list(map(run_with_distance, range(2)))
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("loads") for result in results)
 
 
 @pytest.mark.extended
-def test_seeds_with_a_growing_lease(processes: Any) -> None:
-    for result in processes.imap(run_with_growing_lease, range(2)):
+def test_seeds_with_a_growing_lease() -> None:
+    for result in map(run_with_growing_lease, range(2)):
         assert result.failure is None, report(result)
 
 
 @pytest.mark.extended
-def test_seeds_with_branches(processes: Any) -> None:
-    results = list(processes.imap(run_with_branches, range(2)))
+def test_seeds_with_branches() -> None:
+    results = list(map(run_with_branches, range(2)))
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("databases: merge ok") for result in results)
@@ -103,27 +93,27 @@ def test_seeds_with_branches(processes: Any) -> None:
 
 
 @pytest.mark.extended
-def test_seeds_with_readers(processes: Any) -> None:
-    results = list(processes.imap(run_with_readers, range(4)))
+def test_seeds_with_readers() -> None:
+    results = list(map(run_with_readers, range(4)))
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("readers: done") for result in results)
 
 
 @pytest.mark.extended
-def test_seeds_with_damaged_logs(processes: Any) -> None:
-    results = list(processes.imap(run_with_log_damage, range(6)))
+def test_seeds_with_damaged_logs() -> None:
+    results = list(map(run_with_log_damage, range(6)))
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("starts below the floor") for result in results)
 
 
 @pytest.mark.extended
-def test_seeds_with_a_witness(processes: Any) -> None:
+def test_seeds_with_a_witness() -> None:
     """Run batches of ``WITNESS_SEEDS`` seeds until a witness has led."""
     led = 0
     for first in range(0, 10 * WITNESS_SEEDS, WITNESS_SEEDS):
-        for result in processes.imap(run_with_witness, range(first, first + WITNESS_SEEDS)):
+        for result in map(run_with_witness, range(first, first + WITNESS_SEEDS)):
             assert result.failure is None, report(result)
             led += result.count.get("witness led", 0)
         if led:
