@@ -14,7 +14,9 @@ from rayft.actors.database.statements.refused_writes import ADDING, refusal_text
 
 __all__ = [
     "PATIENCE_MS",
+    "QUIET",
     "answer",
+    "chromium_path",
     "intercepted",
     "layout_faults",
     "memory_shortage",
@@ -26,6 +28,8 @@ __all__ = [
 ]
 
 PATIENCE_MS = 60_000
+# The first has the same engine, but spends no time on windows, toolbars and profiles.
+PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
 # Else it would look for updates and the like on other hosts.
 QUIET = [
     "--disable-background-networking",
@@ -38,13 +42,18 @@ QUIET = [
 NO_GPU = ["--disable-gpu", "--disable-software-rasterizer"]
 
 
+def chromium_path() -> str:
+    """Skips the test where there is no browser."""
+    return next(filter(None, map(shutil.which, PROGRAMS)), "") or pytest.skip(
+        "there is no chromium"
+    )
+
+
 @contextmanager
 def opened_page() -> Iterator[Any]:
     """A page of Playwright's. Skips the test where there is no browser."""
     playwright = pytest.importorskip("playwright.sync_api", reason="playwright is not installed")
-    chromium = shutil.which("chromium") or shutil.which("chromium-browser")
-    if chromium is None:
-        pytest.skip("there is no chromium on PATH")
+    chromium = chromium_path()
     with playwright.sync_playwright() as driver:
         browser = driver.chromium.launch(executable_path=chromium, args=QUIET + NO_GPU)
         page = browser.new_page()

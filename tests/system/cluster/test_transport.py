@@ -23,6 +23,7 @@ from neo4j.exceptions import Neo4jError
 from running import SERVERS, Cluster, Place, eventually
 from streaming import Watched, listeners, read
 
+from tests.servers.gateway.browser import QUIET, chromium_path
 from tests.servers.gateway.conftest import Pair
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
@@ -167,9 +168,7 @@ def javascript_driver(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_a_page_in_a_browser_reads_and_writes(
     cluster: Cluster, javascript_driver: Path, tmp_path: Path, scheme: str
 ) -> None:
-    browser = shutil.which("chromium") or shutil.which("google-chrome")
-    if browser is None:
-        pytest.skip("there is no chromium")
+    browser = chromium_path()
     (tmp_path / "driver.js").write_bytes(javascript_driver.read_bytes())
     page = _PAGE % f"{scheme}://{cluster.address(1)}"
     (tmp_path / "page.html").write_text(f'<meta charset="utf-8">{page}')
@@ -180,7 +179,7 @@ def test_a_page_in_a_browser_reads_and_writes(
         flags = ["--headless", "--no-sandbox", "--disable-gpu", f"--user-data-dir={tmp_path}/home"]
         url = f"http://127.0.0.1:{pages.server_port}/page.html"
         running = subprocess.Popen(
-            [browser, *flags, "--remote-debugging-port=0", url],
+            [browser, *QUIET, *flags, "--remote-debugging-port=0", url],
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
         )
