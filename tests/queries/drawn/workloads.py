@@ -89,8 +89,9 @@ def _cases(seed, settings, case=None):
     marked = [path for path in paths if "pytest.mark.drawn" in path.read_text("utf-8")]
     command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", f"--hypothesis-seed={seed}"]
     command += ["-m", "not (undrawn or extended or slow)"]
-    command += [f"--settings={json.dumps(_without(settings, 'statistics', 'spilling'))}"]
-    command += [case or Random(seed).choice(marked)]
+    path = Random(seed).choice(marked)
+    left_out = ["statistics", "spilling", *["aged"] * ("mark.fixed_ids" in path.read_text("utf-8"))]
+    command += [f"--settings={json.dumps(_without(settings, *left_out))}", case or path]
     run = subprocess.run(command, cwd=_TESTS.parent, capture_output=True, text=True, check=False)
     if run.returncode:
         failed = re.search(r"^(?:FAILED|ERROR) (\S+::\w+)", run.stdout, re.MULTILINE)

@@ -21,6 +21,8 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Kind, Vector
 
+pytestmark = pytest.mark.drawn
+
 networkx = pytest.importorskip("networkx")
 pytest.importorskip("scipy")
 

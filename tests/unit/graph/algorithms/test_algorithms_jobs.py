@@ -16,6 +16,8 @@ from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 
+pytestmark = pytest.mark.drawn
+
 networkx = pytest.importorskip("networkx")
 
 WANTED = frozenset({"summary", "levels", "path", "costs"})

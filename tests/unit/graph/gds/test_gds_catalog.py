@@ -14,6 +14,8 @@ from rayft.graph.gds.results import AlgorithmResult
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.read_set import read_set_of
 
+pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+
 LIBRARY = """
 CREATE (a:Person {name: 'a', age: 16, tags: [1, 2]}), (b:Person {name: 'b', age: 18, tags: [2]}),
        (c:Person {name: 'c'}), (x:Book {name: 'x', price: 9.5}), (y:Book {name: 'y', price: 3}),
@@ -349,6 +351,7 @@ def test_any_value_of_any_option_gives_a_result_or_an_error_for_the_client(algor
                 assert error.code.startswith(("Neo.ClientError", "Neo.TransientError")), error
 
 
+@pytest.mark.undrawn
 def test_unpacked_projections_count_against_the_budget():
     database = Database("UNWIND range(1, 20000) AS i CREATE (n)-[:R]->(n)")
     database.run("CALL gds.graph.project('g', '*', '*')")

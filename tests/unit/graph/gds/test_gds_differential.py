@@ -14,6 +14,8 @@ from rayft.graph.errors import GraphError
 from rayft.graph.gds.adapters import GDS_ALGORITHMS
 from rayft.graph.gds.results import NodeResult, PairResult, PathResult
 
+pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+
 nx = pytest.importorskip("networkx")
 NODES = 40
 

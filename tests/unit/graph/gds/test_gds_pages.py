@@ -14,6 +14,8 @@ from rayft.graph.errors import LimitError
 from rayft.graph.gds import packed_projection
 from tests.unit.graph.gds.gds_support import Database
 
+pytestmark = pytest.mark.drawn
+
 PROJECT = (
     "CALL gds.graph.project($name, ['A', 'B'], "
     "{R: {properties: 'w'}, U: {type: 'R', orientation: 'UNDIRECTED', properties: 'w'}})"

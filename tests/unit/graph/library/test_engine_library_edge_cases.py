@@ -7,6 +7,8 @@ import pytest
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.drawn
+
 
 def value_of(graph, statement):
     [[value]] = graph.run(statement)

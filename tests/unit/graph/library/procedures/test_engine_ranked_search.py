@@ -11,6 +11,8 @@ from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.storage.search import fulltext, nearest
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.drawn
+
 NEAR = "VECTOR INDEX places FOR [1, 0]"
 AMONG = f"SEARCH b AMONG MATCHES ({NEAR} LIMIT 3) SCORE AS s"
 WORDS = "FULLTEXT INDEX names FOR PLAIN TEXT"

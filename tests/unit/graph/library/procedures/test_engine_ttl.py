@@ -13,6 +13,8 @@ from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.unit.graph.engine_support import NOW, Graph
 
+pytestmark = pytest.mark.drawn
+
 SHOW = "SHOW TTL YIELD state, every, at, nextRun"
 MOMENT = 1_800_000_000
 

@@ -14,6 +14,8 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.values.number_vectors import NumberVector
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.drawn
+
 NODES = "CALL db.index.vector.queryNodes($i, $k, $q) YIELD node, score RETURN node.id, score"
 FAILED = "Neo.ClientError.Procedure.ProcedureCallFailed"
 INVALID = "Neo.ClientError.General.InvalidArguments"
