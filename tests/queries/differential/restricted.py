@@ -369,8 +369,8 @@ def _judge(grants: list[Grant], root: Root, wanted: _Outcome, got: _Outcome) -> 
     elif wanted.catches_errors and got.error is None and _is_allowed(grants, root, got.write_set):
         return "refused in a row"
     raise Difference(
-        f"  on the copy: {wanted.error!r} {wanted.answers}\n"
-        f"  restricted:  {got.error!r} {got.answers}"
+        f"  on the copy: {wanted.error!r} {wanted.answers!r:.2000}\n"
+        f"  restricted:  {got.error!r} {got.answers!r:.2000}"
     )
 
 

@@ -32,6 +32,22 @@ from tests.queries.tck.databases import EngineDatabase
 _TESTS = next(folder for folder in Path(__file__).parents if folder.name == "tests")
 # Rows that no ORDER BY orders may be collected, and added up, in another order.
 _SAME = ("", "order in lists", "last digits")
+# The workload ``restricted`` also compares what Cypher leaves undefined, because that could reveal
+# hidden data. These settings would make the two users differ there.
+_CHOOSING_WHAT_IS_UNDEFINED = (
+    # Plans agree only while each sample is the whole graph.
+    "statistics",
+    "restricted.estimates",
+    "cypher.planner.samples",
+    # The order of rows follows the pages of a scan, and of a text index.
+    "restricted.reads._PAGE",
+    "storage.cells.properties._PAGE",
+    "storage.index.search_entries._WAITING",
+    # A generated function that gives up has used some ids.
+    "cypher.codegen.policy",
+    # Each kind of search finds another one of several shortest paths.
+    "traversal.network.Network.narrow",
+)
 
 
 def _without(settings, *prefixes):
@@ -39,12 +55,7 @@ def _without(settings, *prefixes):
 
 
 def _restricted(seed, settings, case=None):
-    # It also compares plans, which agree only while each sample is the whole graph.
-    samples = ("statistics", "restricted.estimates", "cypher.planner.samples")
-    # And it compares the order of rows, which follows the pages of a scan and of a text index.
-    pages = ("restricted.reads._PAGE", "storage.cells.properties._PAGE")
-    pages += ("storage.index.search_entries._WAITING",)
-    with applied(_without(settings, "spilling", "aged", *samples, *pages)):
+    with applied(_without(settings, "spilling", "aged", *_CHOOSING_WHAT_IS_UNDEFINED)):
         return restricted.check_seed(seed, given_texts=[case] if case else ())
 
 
