@@ -100,12 +100,16 @@ class RelationshipChanges:
         ]
         other_nodes = self._end_nodes(referred)
         with_nodes: list[tuple[Batch, IntArray]] = []
-        removals: list[RefreshRows] = []
-        for changes, ids, of_table in zip(tables, nodes, batches, strict=True):
-            resolved = ResolvedKeys(is_followed=True)
-            with_nodes += self._link(changes, ids, of_table, other_nodes, resolved)
-            removals += resolved.removals(self._database)
-        self.foreign_keys += [*stored_foreign_keys(self._database, with_nodes), *removals]
+        resolved = [ResolvedKeys(is_followed=True) for _ in tables]
+        for changes, ids, of_table, keys_of_table in zip(
+            tables, nodes, batches, resolved, strict=True
+        ):
+            with_nodes += self._link(changes, ids, of_table, other_nodes, keys_of_table)
+        writes = stored_foreign_keys(self._database, with_nodes)
+        for of_table, keys_of_table in zip(batches, resolved, strict=True):
+            for _ in of_table:
+                self.foreign_keys += next(writes)
+            self.foreign_keys += keys_of_table.removals(self._database)
         self.deleted -= self._kept
 
     def _link(

@@ -8,6 +8,7 @@ refresh.
 from __future__ import annotations
 
 import hashlib
+import logging
 import math
 import selectors
 import threading
@@ -23,6 +24,9 @@ from rayft.actors.tools.transfer.sources.address import SourceAddress, library, 
 from rayft.actors.tools.transfer.sources.postgresql import SESSION_SETTINGS, libpq_url
 
 __all__ = ["Replication", "connected", "source_errors"]
+
+# Silence the driver's warning about the rest of a failed pipeline: it raises the failure, too.
+logging.getLogger("psycopg").addHandler(logging.NullHandler())
 
 _SILENCE_SECONDS_MAX: Final = 60.0
 _STATUS_SECONDS: Final = 5.0  # the longest pause between two status updates

@@ -200,7 +200,8 @@ class TableComparison:
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
 
     def _compare_foreign_keys(self, batch: Batch, nodes: IntArray, resolved: ResolvedKeys) -> None:
-        self._write_foreign_keys(stored_foreign_keys(self._database, [(batch, nodes)]))
+        (writes,) = stored_foreign_keys(self._database, [(batch, nodes)])
+        self._write_foreign_keys(writes)
         if batch.key_values and batch.single:
             resolved.add(batch, nodes, self._linked_nodes(batch.names[0][0], *batch.single))
 
@@ -278,26 +279,29 @@ class TableComparison:
 
 def stored_foreign_keys(
     database: ImportTarget, batches: Sequence[tuple[Batch, IntArray]]
-) -> Iterator[RefreshRows]:
-    """Find the foreign key values that must be written as properties of the rows' nodes.
+) -> Iterator[list[RefreshRows]]:
+    """Yield, for each batch, the foreign key values to write as properties of its rows' nodes.
 
     Each batch comes with the node of each of its rows. As in an import, a value is stored if it
     matches no node, or if the property exists already.
     """
-    columns = [
-        (batch, nodes, np.flatnonzero((nodes >= 0) & (nodes < NEW)), name)
-        for batch, nodes in batches
+    old_rows = [np.flatnonzero((nodes >= 0) & (nodes < NEW)) for _, nodes in batches]
+    reads = [
+        (nodes[old], [name])
+        for (batch, nodes), old in zip(batches, old_rows, strict=True)
         for name in batch.key_values
     ]
-    reads = [(nodes[old], [name]) for _, nodes, old, name in columns]
     answers = read_each(database, reads, of_nodes=True)
-    for (batch, nodes, old, name), pages in zip(columns, answers, strict=True):
-        values = batch.key_values[name]
+    for (batch, nodes), old in zip(batches, old_rows, strict=True):
         dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
-        differs = dangles & (nodes >= 0) & ~values.null_mask()
-        for some, (stored,) in pages:
-            is_kept = ~stored.null_mask()
-            rows = old[some][is_kept]
-            differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
-        if len(ids := nodes[differs]):
-            yield RefreshRows((), ids, (), {name: values.take(differs)}, {name: differs[differs]})
+        writes = []
+        for name, values in batch.key_values.items():
+            differs = dangles & (nodes >= 0) & ~values.null_mask()
+            for some, (stored,) in next(answers):
+                is_kept = ~stored.null_mask()
+                rows = old[some][is_kept]
+                differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
+            if len(ids := nodes[differs]):
+                cells = {name: values.take(differs)}
+                writes.append(RefreshRows((), ids, (), cells, {name: differs[differs]}))
+        yield writes

@@ -31,7 +31,7 @@ _READ_EACH: Final = f"UNWIND $calls AS c CALL {READ}($nodes, c[0], c[1]) YIELD p
 _UNREADABLE: Final = f"CALL {UNREADABLE}($nodes, $name, $keys) YIELD key RETURN key"
 _FIRST_PAGE_ROWS: Final = 1_000
 _PAGE_BYTES: Final = 2 * 2**20
-_SHARED_PAGES_MAX: Final = 32  # in one answer
+_SHARED_PAGES_MAX: Final = 8  # in one answer; a page of large values has some megabytes
 
 
 class StoredEntities:

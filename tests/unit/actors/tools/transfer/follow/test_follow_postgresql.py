@@ -236,8 +236,9 @@ def test_tables_share_their_reads_and_a_deletion_asks_only_about_its_own_label(
         source.run(";".join([*changes, "DELETE FROM t3 WHERE id = 1"]))
         follower.catch_up()
         assert follower.status().refreshes == 1
-    # Old keys, inserted keys, properties, the deleted node's labels, and its one kind of reference.
-    assert len(reads) == 5
+    # Old keys, inserted keys, the deleted node's labels, and its one kind of reference. Each eight
+    # of the 24 tables share a read of properties.
+    assert len(reads) <= 4 + 3
     assert dump(db) == fresh_import(source.address)
 
 
