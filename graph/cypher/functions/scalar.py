@@ -40,7 +40,12 @@ from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.nested.structs import PathVector, StructVector
 from rayft.graph.values.references import NESTING_LEVELS_MAX, PathRef, Work, objects, plain_texts
 from rayft.graph.values.sizes import check_size
-from rayft.graph.values.temporal.values import NANOS_PER_DAY, NANOS_PER_SECOND, epoch_nanos
+from rayft.graph.values.temporal.values import (
+    NANOS_PER_DAY,
+    NANOS_PER_SECOND,
+    UNIX_EPOCH_ORDINAL,
+    epoch_nanos,
+)
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = [
@@ -403,7 +408,7 @@ def nanos_of(value: Any) -> int:
     if isinstance(value, DateTime):
         return epoch_nanos(value)
     if isinstance(value, Date):
-        return epoch_nanos(DateTime(value.year, value.month, value.day))
+        return int(value.to_ordinal() - UNIX_EPOCH_ORDINAL) * NANOS_PER_DAY
     if isinstance(value, Time):
         return int(value.ticks)
     if not isinstance(value, Duration):

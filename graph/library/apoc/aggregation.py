@@ -45,7 +45,8 @@ def last(rows: Rows) -> Any:
 )
 def nth(rows: Rows) -> Any:
     found = _given(rows)
-    return found[rows[0][1]] if found and -1 <= rows[0][1] < len(found) else None
+    offset = rows[0][1] if found else None
+    return found[offset] if offset is not None and -1 <= offset < len(found) else None
 
 
 @AGGREGATION.aggregate(
@@ -109,7 +110,7 @@ def _percentile(ordered: Sequence[Any], part: float) -> Any:
 
 def _parts(rows: Rows) -> Sequence[float]:
     parts: Sequence[float] = rows[0][1] if rows else _PERCENTILES
-    if not all(0 <= part <= 1 for part in parts):
+    if not all(part is not None and 0 <= part <= 1 for part in parts):
         raise ValueError("percentiles must be between 0.0 and 1.0.")
     return parts
 

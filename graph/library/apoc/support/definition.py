@@ -247,6 +247,15 @@ class Namespace:
         name, _, rest = signature.partition("(")
         arguments = _Arguments(name, rest.rpartition(") :: ")[0])
         most = len(arguments.names)
+        least = most - len(arguments.defaults)
+
+        def complete(values: tuple[Any, ...]) -> list[Any]:
+            """Complete a row's arguments. An optional one that is null gets its default."""
+            row = arguments.complete(values)
+            for place, default in enumerate(arguments.defaults, least):
+                if row[place] is None:
+                    row[place] = default
+            return row
 
         def note(implementation: AnyFunction) -> AnyFunction:
             def value(rows: list[list[Any]]) -> Any:
@@ -255,8 +264,7 @@ class Namespace:
                 except _FAILURES as error:
                     raise _explained(name, rows, error) from error
 
-            least = most - len(arguments.defaults)
-            found = Collected(least, most, arguments.complete, value)
+            found = Collected(least, most, complete, value)
             self.aggregates[name.lower()] = found
             self.descriptions.append(Description("Aggregating", signature, text))
             return implementation

@@ -22,6 +22,7 @@ CASES = [
     ("timestamp(LocalDateTime('2024-07-15T14:15:00'))", 1721052900000, 1721052900000000),
     ("timestamp(datetime('1970-01-01T01:00:01.000002+01:00'))", 1000, 1_000_002),
     ("timestamp(date('1969-12-31'))", -86_400_000, -86_400_000_000),
+    ("timestamp(date('+10000-01-01'))", 253_402_300_800_000, 253_402_300_800_000_000),
     ("timestamp(localTime('00:01'))", 60_000, 60_000_000),
     ("timestamp(null)", None, None),
     ("timestamp(duration('P1M'))", WRONG, WRONG),
