@@ -206,7 +206,7 @@ _CLAUSES = [
     f"CALL (i) {{ OPTIONAL {_FIND} RETURN d }}",
     f"CALL (i) {{ {_FIND} RETURN count(d) AS d }}",
     f"CALL (i) {{ {_FIND} RETURN d UNION RETURN null AS d }}",
-    "OPTIONAL CALL apoc.nodes.get(CASE WHEN i < 5 THEN [i - 1] ELSE [] END) YIELD node AS d",
+    f"OPTIONAL CALL apoc.nodes.get(COLLECT {{ {_FIND} RETURN id(d) }}) YIELD node AS d",
     f"OPTIONAL CALL (i) {{ {_FIND} SET d.seen = true RETURN d }}",
     f"CALL (i) {{ OPTIONAL {_FIND} CREATE (:Log) RETURN d }}",
     f"CALL (i) {{ CREATE (:Log) }} IN TRANSACTIONS OF 4 ROWS OPTIONAL {_FIND}",
