@@ -54,7 +54,9 @@ def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int], ordered: bool = Fa
     for step, shows in zip(chain, reversed(shown), strict=True):
         if isinstance(step, _NESTING):
             inside = shows or isinstance(step, (p.RollUp, p.Stages))
-            step = with_inner_plans(step, partial(_visit, shows=inside, numbers=numbers))
+            is_staged = ordered and isinstance(step, p.Stages)  # its first part gets all the rows
+            visit = partial(_visit, shows=inside, numbers=numbers, ordered=is_staged)
+            step = with_inner_plans(step, visit)
         if not isinstance(step, p.Step):
             plan = step
         elif is_sorted and shows and _loses_order(step) and (ordered or not is_single(plan)):

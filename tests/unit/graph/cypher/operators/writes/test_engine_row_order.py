@@ -213,6 +213,7 @@ _CLAUSES = [
     "MERGE (d:Depot {id: i})",
     "MERGE (d:Depot {id: i})-[:ROAD]->(:Depot {id: 4})",
     f"OPTIONAL {_FIND} " + "WITH i, d SKIP 0 " * 70 + "OPTIONAL MATCH (d)-->(e)",
+    f"CALL (i) {{ CREATE (:Log) }} IN TRANSACTIONS OPTIONAL {_FIND} " + "WITH i, d SKIP 0 " * 70,
 ]
 _ORDER = [7, 2, 4, 9, 1, 8, 3]
 
