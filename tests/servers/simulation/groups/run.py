@@ -152,12 +152,21 @@ class _Run:
             await self._surely(f"REVOKE ROLE reader FROM {name}", home=home)
             await asyncio.gather(*(must_fail(d, h) for d in (_SHOP, "other") for h in HOSTS))
 
+        async def write_in_first_group() -> None:
+            # A repeated revocation then no longer finds its own entry at the end of that log.
+            while not asked.done():
+                await asyncio.sleep(0.3)
+                with suppress(*_FAILURES):
+                    await self._ask("CREATE ()", "neo4j")
+
         ambush = Ambush(self._cluster, case, {"first": 0, "target": 2})
         asked = asyncio.ensure_future(revoke())
+        writing = asyncio.ensure_future(write_in_first_group())
         await self._until(f"{case} strikes", lambda: ambush.has_struck)
         await self._outage(asked)
         ambush.heal()
         await asked
+        await writing
 
     async def _outage(self, asked: asyncio.Future[Any]) -> None:
         await asyncio.wait([asked], timeout=self._random.choice((0.1, 1, 1)) * OUTAGE_US / US)
