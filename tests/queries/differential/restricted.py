@@ -275,6 +275,8 @@ def _run(engine: Engine, root: Root, texts: list[str], limits: QueryLimits) -> _
             rows = _plain(result.rows())
             if explicit and not text.startswith(SORTED):
                 rows.sort(key=repr)  # only the administrator's plans ignore pending changes
+            elif text.startswith(("CALL db.schema.nodeType", "CALL db.schema.relType")):
+                rows.sort(key=repr)  # an administrator's keys come chunk by chunk
             outcome.answers.append([rows, result.counters, _plain(result.plan)])
         transaction.root.check(transaction.write_set)
     except GraphError as error:
