@@ -27,7 +27,12 @@ def test_a_cluster_of_actor_calls_survives_its_leader(place: Place) -> None:
             driver.execute_query("CREATE (:Kept {text: $text})", text="x" * size)
         killed = cluster.kill(leader)
         driver.execute_query("CREATE (:Kept {text: 'x'})")
-        eventually(lambda: cluster.pid(leader) not in (None, killed), "the server is back")
+        cluster.command.wait_for(f"^server {leader} has died")
+        try:
+            eventually(lambda: cluster.pid(leader) not in (None, killed), "the server is back")
+        except AssertionError as error:
+            error.add_note(cluster.command.output)
+            raise
         cluster.wait_until_whole()
         bookmarks = driver.execute_query_bookmark_manager.get_bookmarks()
     for server in SERVERS:
