@@ -189,6 +189,23 @@ class Aside:
         self._lane.threads.shutdown(wait=False)
 
 
+def _awaitable(running: Future[T]) -> asyncio.Future[T]:
+    """Like ``asyncio.wrap_future``, but also for the threads of gevent.
+
+    Those are greenlets in the event loop's own thread, so newer versions of asyncio see no need to
+    wake the loop.
+    """
+    loop, wrapped = asyncio.get_running_loop(), asyncio.wrap_future(running)
+
+    def wake(_: Future[T]) -> None:
+        with suppress(RuntimeError):  # a real thread has no running loop
+            if asyncio.get_running_loop() is loop:
+                loop.call_soon_threadsafe(lambda: None)
+
+    running.add_done_callback(wake)
+    return wrapped
+
+
 async def _in_thread(threads: ThreadPool, work: Callable[[], T]) -> T:
     doing = CancellableWork(asyncio.current_task())
 
@@ -198,7 +215,7 @@ async def _in_thread(threads: ThreadPool, work: Callable[[], T]) -> T:
 
     running = threads.submit(contextvars.copy_context().run, run)
     try:
-        return await asyncio.wrap_future(running)
+        return await _awaitable(running)
     except asyncio.CancelledError as cancellation:
         doing.give_up()
         if doing.may_have_written:
@@ -209,7 +226,7 @@ async def _in_thread(threads: ThreadPool, work: Callable[[], T]) -> T:
 
 async def _outcome_notes(running: Future[Any]) -> list[str]:
     """Wait for cancelled work to end, and return notes on the outcome of its writes."""
-    ended = asyncio.wrap_future(running)
+    ended = _awaitable(running)
     try:
         await asyncio.wait([ended], timeout=ENDING_SECONDS_MAX)
     except asyncio.CancelledError as again:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import sys
+import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
@@ -12,7 +13,6 @@ from typing import IO, Final
 
 from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.tools.transfer.cypher_writer import CypherWriter
-from rayft.actors.tools.transfer.entities import GraphWriter
 from rayft.actors.tools.transfer.exporter import ExportReader
 from rayft.actors.tools.transfer.graphml import GraphMLWriter
 from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
@@ -71,12 +71,12 @@ def write_graph(
         (path / SCHEMA_FILE).write_text(schema, "utf-8")
         return notes
     with _opened(path) as file:
-        writer: GraphWriter = JsonLinesWriter(file)
         if form == "cypher":
-            writer = CypherWriter(file, reader.schema())
-        elif form == "graphml":
-            writer = GraphMLWriter(file)
-        return reader.write(writer, progress)
+            return reader.write(CypherWriter(file, reader.schema()), progress)
+        if form == "graphml":
+            with tempfile.TemporaryFile("w+", encoding="utf-8") as spool:
+                return reader.write(GraphMLWriter(file, spool), progress)
+        return reader.write(JsonLinesWriter(file), progress)
 
 
 @contextmanager

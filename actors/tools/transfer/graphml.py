@@ -9,7 +9,6 @@ key. TinkerPop uses the keys ``labelV`` and ``labelE`` instead.
 from __future__ import annotations
 
 import re
-import tempfile
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -52,11 +51,11 @@ _PIECE: Final = 1 << 20
 
 
 class GraphMLWriter:
-    """Writes a graph as GraphML. The body is spooled to a file until all keys are known."""
+    """Writes a graph as GraphML. The body waits in ``spool`` until all keys are known."""
 
-    def __init__(self, file: IO[str]) -> None:
+    def __init__(self, file: IO[str], spool: IO[str]) -> None:
         self._file = file
-        self._body = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115
+        self._body = spool
         self._keys: dict[tuple[str, str, str], str] = {}  # (element, name, type) -> id
         self._edges = 0
 
@@ -91,7 +90,6 @@ class GraphMLWriter:
         while piece := self._body.read(_PIECE):
             write(piece)
         write("</graph>\n</graphml>\n")
-        self._body.close()
         return json_notes(kind for _, _, kind in self._keys)
 
     def _data(self, element: str, properties: Mapping[str, Any]) -> str:

@@ -142,7 +142,7 @@ WRITERS: dict[str, Callable[[Path], GraphWriter]] = {
     "csv": CsvWriter,
     "parquet": ParquetWriter,
     "jsonl": lambda _: JsonLinesWriter(StringIO()),
-    "graphml": lambda _: GraphMLWriter(StringIO()),
+    "graphml": lambda _: GraphMLWriter(StringIO(), StringIO()),
     "cypher": lambda _: CypherWriter(StringIO(), []),
 }
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import multiprocessing
+import multiprocessing.util
 import os
 import time
 from collections.abc import Callable
@@ -22,6 +22,8 @@ PATIENCE_SECONDS = 60.0
 # Importing a gateway takes seconds, so one process does it, and forks all gateways.
 _FORKS = multiprocessing.get_context("forkserver")
 _FORKS.set_forkserver_preload(["tests.servers.gateway.program"])
+# The directory of that process's socket is chosen once, and must not be one that a test removes.
+multiprocessing.util.get_temp_dir()
 
 T = TypeVar("T")
 

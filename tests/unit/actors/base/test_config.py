@@ -51,7 +51,7 @@ def raft_without(key: str) -> str:
 # name: (text, what the entry contains, what the message contains, what the remedy contains)
 BAD_COORDINATION: dict[str, tuple[str, str, str, str]] = {
     "empty file": ("", "line 1, column 1", "not JSON", "correct the JSON"),
-    "not JSON": ('[\n  [1, "a", 7001],\n]', "line 3, column 1", "not JSON", "correct the JSON"),
+    "not JSON": ('[\n  [1, "a", 7001]\n}', "line 3, column 1", "not JSON", "correct the JSON"),
     "JSON and more": ("[] []", "line 1, column 4", "not JSON", "correct the JSON"),
     "an object": ('{"1": []}', "", "not a list of servers but an object", "[1, "),
     "a string": ('"servers"', "", "not a list of servers but a string", "[1, "),

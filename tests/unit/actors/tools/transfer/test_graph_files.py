@@ -8,6 +8,7 @@ import math
 import os
 from collections.abc import Callable, Iterable
 from datetime import UTC, date
+from io import StringIO
 from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -77,7 +78,7 @@ def write_json(path: Path) -> Path:
 
 def write_graphml(path: Path) -> Path:
     with path.with_suffix(".graphml").open("w", encoding="utf-8") as file:
-        write(GraphMLWriter(file))
+        write(GraphMLWriter(file, StringIO()))
     return path.with_suffix(".graphml")
 
 

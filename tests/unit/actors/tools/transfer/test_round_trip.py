@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from io import StringIO
 from pathlib import Path
 from typing import Any
 
@@ -150,7 +151,7 @@ def written(graph: Graph, form: str, folder: Path) -> Path:
         if form == "jsonl":
             write(graph, JsonLinesWriter(file))
         elif form == "graphml":
-            write(graph, GraphMLWriter(file))
+            write(graph, GraphMLWriter(file, StringIO()))
         else:
             write(graph, CypherWriter(file, []))
     return path
