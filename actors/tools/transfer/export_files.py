@@ -7,7 +7,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import IO, Final
 
@@ -65,8 +65,11 @@ def write_graph(
 ) -> Sequence[str]:
     """Write the whole graph, and return notes for the user. The path ``-`` is standard output."""
     if form in ("csv", "parquet"):
-        folder = CsvWriter(path, raw=raw) if form == "csv" else ParquetWriter(path)
-        notes = reader.write(folder, progress)
+        if form == "csv":
+            with closing(CsvWriter(path, raw=raw)) as folder:
+                notes = reader.write(folder, progress)
+        else:
+            notes = reader.write(ParquetWriter(path), progress)
         schema = "".join(f"{statement};\n" for statement in reader.schema())
         (path / SCHEMA_FILE).write_text(schema, "utf-8")
         return notes

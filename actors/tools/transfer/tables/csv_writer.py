@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
+from contextlib import ExitStack
 from pathlib import Path
 from typing import IO, Any, Final
 
@@ -90,10 +91,15 @@ class CsvWriter:
         beginning = (":START_ID", ":END_ID", ":TYPE")
         self._write(("relationships", kind), beginning, f"{start},{end}", kind, properties)
 
+    def close(self) -> None:
+        """Close all files, also if some of them cannot be written."""
+        with ExitStack() as stack:
+            for file in self._open.values():
+                stack.callback(file.close)
+
     def finish(self) -> Sequence[str]:
         """Write the headers, and a file of arguments for ``neo4j-admin``."""
-        for file in self._open.values():
-            file.close()
+        self.close()
         arguments, escaped = [], False
         for key, tables in self._tables.items():
             for table in tables:

@@ -23,6 +23,7 @@ def address() -> Iterator[str]:
     with BoltCluster(1) as cluster:
         with cluster.driver(scheme="neo4j") as driver:
             driver.execute_query("UNWIND range(1, 2000) AS x CREATE (:A {x: x, id: randomUUID()})")
+            driver.execute_query("MATCH (a:A) WHERE a.x > 1000 SET a:B")  # exports get two files
         yield cluster.address()
 
 
