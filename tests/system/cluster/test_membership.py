@@ -29,7 +29,8 @@ from running import (
     values,
     write_configuration,
 )
-from test_failover import GRAPH, Writers, check
+
+from tests.system.cluster.writers import GRAPH, Writers, check
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 

@@ -44,7 +44,10 @@ def test_databases_branches_past_rights_and_backups(archive: Path) -> None:
                 restored = place.run_program([*restore, f"--address={address}"])
                 assert restored.wait() == 0, restored.output
             with rayft.connect(address, auth=("ada", "analytical")) as db:
-                assert {state: answers(db.use(state)) for state in expected} == expected
+                # Each start reads the database, a branch and a past state, and both read all.
+                states = list(expected)
+                for state in states[:4] if is_first_start else ["shop", *states[4:]]:
+                    assert answers(db.use(state)) == expected[state], state
                 for written in ("CREATE (:Passing)", "MATCH (n:Passing) DELETE n"):
                     db.use("shop").query(written)
             with rayft.connect(address, auth=("bob", "analytical"), database="shop") as db:

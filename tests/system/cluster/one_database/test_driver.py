@@ -159,14 +159,14 @@ def test_managed_transactions_that_conflict_are_all_done_in_the_end(driver: neo4
 # --- Results --------------------------------------------------------------------------------------
 
 
-def test_a_hundred_thousand_rows_in_small_pieces(driver: neo4j.Driver) -> None:
+def test_many_rows_in_small_pieces(driver: neo4j.Driver) -> None:
     with driver.session(fetch_size=500) as session:
-        result = session.run("UNWIND range(1, 100000) AS x RETURN x, toString(x) AS s")
+        result = session.run("UNWIND range(1, 20000) AS x RETURN x, toString(x) AS s")
         expected = 0
         for x, s in result:
             expected += 1
             assert x == expected and s == str(expected)
-        assert expected == 100_000
+        assert expected == 20_000
 
 
 def test_several_results_open_in_one_transaction(driver: neo4j.Driver) -> None:

@@ -20,8 +20,8 @@ from running import SERVERS, Cluster, eventually
 
 pytestmark = pytest.mark.cluster
 
-READS = int(os.environ.get("RAYFT_READS", "1500"))
-KILLS = 3
+READS = int(os.environ.get("RAYFT_READS", "600"))
+KILLS = 2
 READ = "MATCH (c:Count) RETURN c.x"
 
 

@@ -274,6 +274,7 @@ def hold(
     deadline = time.monotonic() + REPLICATION_SECONDS
     replicated = False
     while not replicated and time.monotonic() < deadline:
+        time.sleep(0.02)
         replicated = all(logged(cluster, server, file.name) for server in followers)
     if fault == "leader":
         cluster.kill(leader)

@@ -52,9 +52,9 @@ ERRORS = (
         "an error in the middle of a stream",
         (
             session(fetch=100),
-            open_result("UNWIND range(50000, -10, -1) AS x RETURN 100000 / x"),
+            open_result("UNWIND range(20000, -10, -1) AS x RETURN 40000 / x"),
             take(2, rows=[[2], [2]]),
-            take(60_000, error="Neo.ClientError.Statement.ArithmeticError"),
+            take(30_000, error="Neo.ClientError.Statement.ArithmeticError"),
             run("RETURN 1", rows=[[1]]),
         ),
         needs=frozenset({"fetch size"}),

@@ -1,6 +1,6 @@
 """Single transactions of hundreds of thousands of nodes: no election, and all of each or nothing.
 
-``raft.json`` is the one at the root: an election is due 750 ms after the last sign of life of the
+With the default timeouts, an election is due 750 ms after the last sign of life of the
 leader, and a statement that makes a million relationships computes, travels and is applied for many
 times that. So the term before and after each of these transactions must be the same, on every
 server.
@@ -13,14 +13,14 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
 import neo4j
 import pytest
 from neo4j.exceptions import DriverError, Neo4jError
-from running import SERVERS, Cluster, Place, eventually, raft_info, values, write_configuration
+from running import SERVERS, Cluster, eventually, raft_info, values
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
@@ -50,17 +50,11 @@ CREATE_LARGE = (
 )
 
 
-@pytest.fixture(scope="module")
-def cluster() -> Iterator[Cluster]:
-    """Three servers with the constants of ``raft.json``."""
-    with Place() as place:
-        running = Cluster(place, *write_configuration(place))
-        running.start()
-        with running.driver(1, "neo4j") as driver, driver.session() as session:
-            session.run("CREATE INDEX FOR (n:Node) ON (n.id)").consume()
-            session.run("CREATE (:Before)").consume()
-        yield running
-        running.stop()
+@pytest.fixture(scope="module", autouse=True)
+def _prepared(cluster: Cluster) -> None:
+    with cluster.driver(1, "neo4j") as driver, driver.session() as session:
+        session.run("CREATE INDEX FOR (n:Node) ON (n.id)").consume()
+        session.run("CREATE (:Before)").consume()
 
 
 def terms(cluster: Cluster) -> set[int]:
