@@ -100,8 +100,10 @@ referee:
 	$(PYTHON) -m tests.queries.referee --neo4j "$(NEO4J)" --seed $(SEED) --statements $(STATEMENTS) \
 	    --values $(VALUES)
 
+# Spoiled statements, and the property-based tests with many new examples.
 fuzz:
 	$(PYTHON) -m tests.queries.fuzz --count 100000
+	$(PYTHON) -m pytest -q -n $(JOBS) -m "hypothesis and not slow" --hypothesis-profile=fuzz
 
 # What no driver would say to a gateway, for SECONDS.
 fuzz-bolt:

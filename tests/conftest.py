@@ -36,8 +36,11 @@ _soft, _hard = resource.getrlimit(resource.RLIMIT_NOFILE)
 if 0 <= _soft < 4096 <= _hard:
     resource.setrlimit(resource.RLIMIT_NOFILE, (4096, _hard))
 
-settings.register_profile("no deadline", deadline=None)
-settings.load_profile("no deadline")
+# ``make fuzz`` and ``make drawn`` try new examples each time. All other runs repeat a few.
+settings.register_profile("fuzz", deadline=None, max_examples=500, derandomize=False)
+settings.register_profile("drawn", deadline=None, max_examples=50, derandomize=False)
+settings.register_profile("quick", deadline=None, max_examples=25, derandomize=True)
+settings.load_profile("quick")
 
 # Hypothesis parses all modules that happen to be imported, to draw their literals. That is slow,
 # and even seeded examples would depend on the tests that ran before. It has no setting against it.
@@ -127,6 +130,16 @@ def _set_timer(seconds, file, current_second):
 
 def pytest_sessionfinish():
     faulthandler.cancel_dump_traceback_later()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def cheap_passwords():
+    """A real hash takes a third of a second. Only servers in other processes compute those."""
+    from rayft.actors.database.auth import passwords
+    from rayft.actors.database.gateway.security import authentication
+
+    passwords._LOG_N = 4
+    authentication.NO_PASSWORD = passwords.hash_password(os.urandom(16).hex())
 
 
 @pytest.fixture(autouse=True)

@@ -99,7 +99,7 @@ def _cases(seed, settings, case=None):
     paths = sorted(_TESTS.rglob("test_*.py"), key=lambda path: path.name)
     marked = [path for path in paths if "pytest.mark.drawn" in path.read_text("utf-8")]
     command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", f"--hypothesis-seed={seed}"]
-    command += ["-m", "not (undrawn or extended or slow)"]
+    command += ["--hypothesis-profile=drawn", "-m", "not (undrawn or extended or slow)"]
     path = Random(seed).choice(marked)
     left_out = ["statistics", "spilling", *["aged"] * ("mark.fixed_ids" in path.read_text("utf-8"))]
     command += [f"--settings={json.dumps(_without(settings, *left_out))}", case or path]

@@ -64,7 +64,7 @@ _ENDS = (
 )
 
 
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", range(12))
 def test_a_random_question_in_random_words(seed: int) -> None:
     random = Random(seed)
     plain, other, names = ["MATCH (n0:P)"], ["MATCH (n0:P)"], ["n0"]

@@ -22,11 +22,11 @@ def test_a_known_bug_is_found(mutation: Mutation) -> None:
 
 @pytest.mark.extended
 def test_a_mutation_leaves_no_trace() -> None:
-    before = run_seed(0).digest
+    before = run_seed(4).digest
     for mutation in MUTATIONS.values():
         with pytest.MonkeyPatch.context() as patch:
             mutation.patch(patch)
-    assert run_seed(0).digest == before
+    assert run_seed(4).digest == before
 
 
 @pytest.mark.extended

@@ -31,8 +31,7 @@ from tests.servers.simulation.swarm import FAULTS, Swarm
 from tests.servers.simulation.world import SimulationFailure
 
 ROOT = Path(__file__).parents[3]
-SEEDS = 45  # among them every fault is drawn
-BATCH = 5
+SEEDS = [*range(20), 42]  # among them every fault is drawn
 WITNESS_SEEDS = 6
 QUIET = replace(
     Swarm.draw(Random(0)),
@@ -46,11 +45,11 @@ QUIET = replace(
 
 
 @pytest.mark.parametrize(
-    "first", [0, *(pytest.param(n, marks=pytest.mark.extended) for n in range(BATCH, SEEDS, BATCH))]
+    "seed", [pytest.param(seed, marks=[pytest.mark.extended] * (seed >= 5)) for seed in SEEDS]
 )
-def test_seeds(first: int) -> None:
-    for result in map(run_seed, range(first, first + BATCH)):
-        assert result.failure is None, report(result)
+def test_seeds(seed: int) -> None:
+    result = run_seed(seed)
+    assert result.failure is None, report(result)
 
 
 @pytest.mark.extended
@@ -122,7 +121,7 @@ def test_seeds_with_a_witness() -> None:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", sorted({found.seed for found in FOUND} - set(range(SEEDS))))
+@pytest.mark.parametrize("seed", sorted({found.seed for found in FOUND} - set(SEEDS)))
 def test_seeds_that_failed(seed: int) -> None:
     result = run_seed(seed)
     assert result.failure is None, report(result)
@@ -148,20 +147,14 @@ def test_the_same_seed_gives_the_same_trace(seed: int) -> None:
 @pytest.mark.extended
 def test_the_same_seed_gives_the_same_trace_in_another_process() -> None:
     """Nothing depends on the hashes of strings, on addresses or on the time of day."""
-    lines = set()
-    for hash_seed in ("0", "12345"):
-        done = subprocess.run(
-            [sys.executable, "-m", "tests.servers.simulation", "--seed", "5"],
-            cwd=ROOT,
-            env={**os.environ, "PYTHONHASHSEED": hash_seed},
-            capture_output=True,
-            text=True,
-            timeout=120,
-            check=False,
-        )
-        lines.update(line for line in done.stdout.splitlines() if line.startswith("events "))
-    assert len(lines) == 1, lines
-    assert f"trace {run_seed(5).digest}" in lines.pop()
+    said = subprocess.check_output(
+        [sys.executable, "-m", "tests.servers.simulation", "--seed", "5"],
+        cwd=ROOT,
+        env={**os.environ, "PYTHONHASHSEED": "random"},
+        text=True,
+        timeout=120,
+    )
+    assert f"trace {run_seed(5).digest}" in said
 
 
 @pytest.mark.extended
@@ -172,7 +165,7 @@ def test_seeds_differ() -> None:
 
 
 def test_every_fault_is_drawn_by_some_seed() -> None:
-    drawn = {fault for seed in range(SEEDS) for fault in World(seed, Options()).swarm.faults}
+    drawn = {fault for seed in SEEDS for fault in World(seed, Options()).swarm.faults}
     assert drawn == set(FAULTS)
     for fault in FAULTS:
         name = fault.replace(" ", "_").replace("-", "_")

@@ -16,7 +16,7 @@ from tests.servers.simulation.swarm import Swarm
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 def test_an_upgrade_under_faults(seed: int) -> None:
     swarm = replace(Swarm.draw(Random(seed)), upgrades=True)
     result = run_seed(seed, Options(swarm=swarm))

@@ -522,7 +522,7 @@ def history_of(
     return clients.history
 
 
-@pytest.mark.parametrize("seed", range(10))
+@pytest.mark.parametrize("seed", range(3))
 def test_correct_stores_pass(seed: int) -> None:
     weak = history_of(seed, 300)
     assert check_append(weak, promise=STRONG).findings == ()

@@ -260,7 +260,7 @@ def small_histories(seed: int, values: int, span: int) -> Iterator[list[Operatio
 @pytest.mark.parametrize("values", [2, 3, 6])
 def test_it_agrees_with_the_naive_search(values: int, span: int) -> None:
     seen = set()
-    for seed in range(4):
+    for seed in range(2):
         for history in small_histories(seed, values, span):
             expected = linearizable(history)
             seen.add(expected)

@@ -25,7 +25,7 @@ from bolt_values import (
     record,
     run,
 )
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.bolt import (
@@ -840,7 +840,6 @@ PIECES = [HELLO, LOGON, LOGOFF, RESET, BEGIN, COMMIT, ROLLBACK, run(), pull(), p
 PIECES += [GOODBYE, b"\0\0", frame(b"\xb0\x7e"), record(1)]
 
 
-@settings(max_examples=200)
 @given(st.lists(st.sampled_from(PIECES), max_size=12), st.data())
 def test_any_requests(pieces: list[bytes], data: st.DataObject) -> None:
     """Whatever a client asks: no error but the declared one, and READY only with authentication."""

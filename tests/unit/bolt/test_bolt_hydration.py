@@ -185,7 +185,6 @@ def test_impossible_paths() -> None:
 
 @pytest.mark.extended
 @pytest.mark.parametrize("dialect", DIALECTS)
-@settings(max_examples=40)
 @given(columns=st.lists(st.lists(VALUES, min_size=3, max_size=3), max_size=4))
 def test_records_there_and_back(dialect: Dialect, columns: list[list[Any]]) -> None:
     if not dialect.utc:
@@ -215,7 +214,6 @@ def _without_ambiguity(value: Any) -> Any:
 
 @pytest.mark.extended
 @pytest.mark.parametrize("dialect", DIALECTS)
-@settings(max_examples=40)
 @given(parameters=PARAMETERS)
 def test_parameters_there_and_back(dialect: Dialect, parameters: dict[str, Any]) -> None:
     if not dialect.utc:
@@ -350,6 +348,7 @@ STRUCTURES = st.recursive(
 @pytest.mark.parametrize("dialect", DIALECTS)
 @given(value=STRUCTURES)
 @example(value=Structure(0x52, (1, 2, 3, "T", {}, 4, 5, 6)))  # element ids that are no strings
+@settings(max_examples=100)
 def test_any_structure_from_a_server(dialect: Dialect, value: Any) -> None:
     raw = pack(value)
     for read, data in (

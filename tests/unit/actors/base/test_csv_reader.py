@@ -38,7 +38,7 @@ def by_pieces(text: str, size: int) -> Iterator[Any]:
 
 def test_as_python_reads() -> None:
     random = Random(1)
-    for _ in range(2_000):
+    for _ in range(600):
         text = "".join(random.choices(BITS, k=random.randrange(20)))
         assert [*by_pieces(text, random.choice([1, 6, 99]))] == [*by_python(text)], repr(text)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from bench import entries
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES, UNKNOWN_TERM, RaftLog
@@ -48,7 +48,6 @@ def test_find_conflict_by_term_in_a_compacted_log() -> None:
 
 
 @given(st.data())
-@settings(max_examples=60, deadline=None)
 def test_any_sequence_of_changes_agrees_with_a_list(data: st.DataObject) -> None:
     log = log_of([])
     model: list[Entry] = []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.actors.raft.errors import CodecError
@@ -35,7 +35,6 @@ def memberships(draw: st.DrawFn) -> Membership:
 
 
 @given(memberships())
-@settings(max_examples=200, deadline=None)
 def test_a_membership_survives_being_stored(membership: Membership) -> None:
     membership.validate()
     again = Membership.decode(membership.encode())
@@ -44,7 +43,6 @@ def test_a_membership_survives_being_stored(membership: Membership) -> None:
 
 
 @given(memberships(), st.data())
-@settings(max_examples=200, deadline=None)
 def test_damaged_bytes_are_a_membership_or_an_error(
     membership: Membership, data: st.DataObject
 ) -> None:

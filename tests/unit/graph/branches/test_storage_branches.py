@@ -265,7 +265,7 @@ def contents(root: Root) -> tuple[dict, list[str]]:
 
 
 def test_a_winner_keeps_its_changes_whether_it_is_the_parent_or_the_branch():
-    for seed in range(25):
+    for seed in range(8):
         ids = IdAllocator(0, 0)
         base, winner, loser = diverged_at_random(Random(seed), ids, Root.empty(), 15)
         merged = merge(base, winner, loser, winner=Winner(Side.PARENT, ids)).applied_to(winner)

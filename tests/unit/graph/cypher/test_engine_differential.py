@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.unit.graph.engine_support import Graph, plain
@@ -77,7 +77,6 @@ def _sorted_lists(row: Any) -> Any:
 
 
 @pytest.mark.extended
-@settings(max_examples=25, deadline=None)
 @given(_edges, st.integers(0, _NODES), st.integers(0, _NODES))
 def test_indexes_and_chunks_change_nothing(edges: Edges, x: int, y: int) -> None:
     graphs = [
@@ -99,7 +98,6 @@ _FORWARD_BACKWARD = [
 ]
 
 
-@settings(max_examples=40, deadline=None)
 @given(_edges, st.integers(0, _NODES), st.sampled_from(_FORWARD_BACKWARD))
 def test_patterns_read_alike_from_either_end(
     edges: Edges, x: int, patterns: tuple[str, str]
@@ -142,7 +140,6 @@ def _trails(edges: Edges, direction: str, low: int, high: int) -> Iterator[tuple
 _WAYS = {"->": ("-", "->"), "<-": ("<-", "-"), "-": ("-", "-")}
 
 
-@settings(max_examples=60, deadline=None)
 @given(_edges, st.sampled_from(["->", "<-", "-"]), st.integers(0, 2), st.integers(0, 3))
 def test_trails_and_reachability(edges: Edges, direction: str, low: int, more: int) -> None:
     graph = _graph(edges)
@@ -160,7 +157,6 @@ def test_trails_and_reachability(edges: Edges, direction: str, low: int, more: i
     assert set(graph.run(exists)) == pairs
 
 
-@settings(max_examples=60, deadline=None)
 @given(_edges, st.sampled_from(["->", "<-", "-"]), st.integers(1, 4))
 def test_shortest_paths(edges: Edges, direction: str, high: int) -> None:
     graph = _graph(edges)

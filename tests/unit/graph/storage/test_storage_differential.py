@@ -374,11 +374,7 @@ def _differs(old, new):
 
 
 StorageMachine.TestCase.settings = settings(
-    max_examples=40,
-    stateful_step_count=30,
-    deadline=None,
-    suppress_health_check=list(HealthCheck),
-    derandomize=True,
+    stateful_step_count=30, suppress_health_check=list(HealthCheck)
 )
 TestStorage = StorageMachine.TestCase
 AgedStorageMachine.TestCase.settings = settings(TestStorage.settings, max_examples=12)

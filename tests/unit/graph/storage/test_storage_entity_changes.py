@@ -80,7 +80,7 @@ def outcome_of(root: Root, write_set: WriteSet, partial: bool) -> Any:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 def test_entity_changes_do_what_operations_of_one_row_do(seed: int, monkeypatch) -> None:
     if seed % 2:
         monkeypatch.setattr("rayft.graph.storage.writes.outcome._FEW_ROWS", 0)

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from rayft.actors.base.config import ConfigurationError
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.auth.passwords import matches
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
@@ -23,11 +22,6 @@ CLOSED = BoltSettings(authentication=AuthenticationSettings(enabled=True))
 ENCRYPTED = BoltSettings(
     certificate_file="a.pem", key_file="a.key", plain=False, authentication=CLOSED.authentication
 )
-
-
-@pytest.fixture(autouse=True)
-def cheap(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
 
 
 @pytest.mark.parametrize(

@@ -14,10 +14,13 @@ from rayft.actors.database.gateway.security.authentication import (
     LoginFailures,
 )
 
+REAL_COST = passwords._LOG_N  # before ``cheap_passwords`` lowers it
+
 
 @pytest.mark.extended
 def test_a_hash_knows_its_password_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     """Also after the parameters have changed."""
+    monkeypatch.setattr(passwords, "_LOG_N", REAL_COST)
     kept = hash_password("pass wörd \ud83d")
     monkeypatch.setattr(passwords, "_LOG_N", 3)
     again = hash_password("pass wörd \ud83d")

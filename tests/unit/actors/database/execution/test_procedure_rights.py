@@ -256,25 +256,22 @@ LOAD = "LOAD CSV FROM 'file:///a.csv' AS row RETURN row[0] AS name"
 def drivers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, neo4j.Driver]]:
     folder: Path = tmp_path_factory.mktemp("import")
     (folder / "a.csv").write_text("Ada\nBob\n")
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        first = ("admin", passwords.hash_password("secret"))
-        authentication = AuthenticationSettings(enabled=True, administrator=first)
-        queries = QuerySettings(import_directory=str(folder))
-        with BoltCluster(1, authentication, queries=queries) as cluster:
-            found = {
-                role: cluster.driver(auth=(role, "secret"))
-                for role in ("admin", "editor", "reader")
-            }
-            ask = found["admin"].execute_query
-            for role in ("editor", "reader"):
-                ask(f"CREATE USER {role} SET PASSWORD 'secret' CHANGE NOT REQUIRED")
-                ask(f"GRANT ROLE {role} TO {role}")
-            ask("ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'")
-            ask("CREATE (:Secret)")
-            yield found
-            for driver in found.values():
-                driver.close()
+    first = ("admin", passwords.hash_password("secret"))
+    authentication = AuthenticationSettings(enabled=True, administrator=first)
+    queries = QuerySettings(import_directory=str(folder))
+    with BoltCluster(1, authentication, queries=queries) as cluster:
+        found = {
+            role: cluster.driver(auth=(role, "secret")) for role in ("admin", "editor", "reader")
+        }
+        ask = found["admin"].execute_query
+        for role in ("editor", "reader"):
+            ask(f"CREATE USER {role} SET PASSWORD 'secret' CHANGE NOT REQUIRED")
+            ask(f"GRANT ROLE {role} TO {role}")
+        ask("ALTER DATABASE neo4j SET OPTION txLogEnrichment 'FULL'")
+        ask("CREATE (:Secret)")
+        yield found
+        for driver in found.values():
+            driver.close()
 
 
 @pytest.mark.parametrize(

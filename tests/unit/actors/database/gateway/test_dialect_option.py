@@ -9,7 +9,6 @@ from little_cluster import GATEWAY, LittleCluster
 from reader_cluster import rows_of
 
 import rayft
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.databases.changes import AlterDatabase, encode_change
 from rayft.actors.database.rpc.requests import ANY_STALENESS, ChangeDatabases
 from rayft.actors.launch.options import parse
@@ -81,7 +80,6 @@ def test_triggers_branches_the_past_and_backups_have_it(tmp_path, by_flag):
 def test_a_standby_takes_it_from_its_source(monkeypatch):
     monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.0)
     monkeypatch.setattr(standby_cluster, "DIRECTORY_SECONDS", 0.0)
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
     with Site(1) as first, Site(1) as second:
         source, target = first.driver_of(), second.driver_of()
         second.leader()
@@ -99,11 +97,10 @@ def test_it_does_not_enter_a_log_of_format_5():
     assert "runs an older version" in repr(reply)
 
 
-def test_username_and_roles(monkeypatch):
+def test_username_and_roles():
     who = "RETURN username(), roles(), roles('memgraph')"
     with rayft.open() as db:
         assert tuple(db.query(who).single()) == (None, [], [])
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
     with Site(1) as site:
         site.run(f"CREATE USER bo SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
         site.run("GRANT ROLE reader, editor TO bo")
@@ -129,8 +126,7 @@ def test_username_and_roles(monkeypatch):
     ],
 )
 @pytest.mark.extended
-def test_a_read_has_the_context_of_the_state_that_it_has_waited_for(monkeypatch, change, expected):
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
+def test_a_read_has_the_context_of_the_state_that_it_has_waited_for(change, expected):
     with Site(3) as site:
         site.run("CREATE ({v: -1.5})", "neo4j")
         site.run(f"CREATE USER bo SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")

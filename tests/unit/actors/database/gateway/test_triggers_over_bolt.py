@@ -14,7 +14,6 @@ from neo4j.exceptions import ClientError, Forbidden, TransientError
 
 import rayft
 from rayft.actors.base import formats, limits
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
@@ -58,10 +57,8 @@ class Tenant:
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        with Site(1) as started:
-            yield started
+    with Site(1) as started:
+        yield started
 
 
 @pytest.fixture
@@ -436,7 +433,6 @@ def test_a_read_only_database_keeps_its_backlog(
 
 def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.0)
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
     with Site(1) as first, Site(1) as second:  # each has its own administrator of the same name
         source, target = first.driver_of(), second.driver_of()
 

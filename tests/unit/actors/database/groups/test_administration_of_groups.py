@@ -31,14 +31,12 @@ class Cluster(BoltGroups):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        settings = AuthenticationSettings(True, ("ada", passwords.hash_password(PASSWORD)))
-        with Cluster(3, settings) as found:
-            assert [row[3:] for row in found.run("SHOW GROUPS")] == [[1, "online"]]
-            for name in ("one", "two"):
-                found.run(f"CREATE DATABASE {name} OPTIONS {{group: {found.add_group()}}}")
-            yield found
+    settings = AuthenticationSettings(True, ("ada", passwords.hash_password(PASSWORD)))
+    with Cluster(3, settings) as found:
+        assert [row[3:] for row in found.run("SHOW GROUPS")] == [[1, "online"]]
+        for name in ("one", "two"):
+            found.run(f"CREATE DATABASE {name} OPTIONS {{group: {found.add_group()}}}")
+        yield found
 
 
 def test_a_revocation_is_not_acknowledged_without_a_group(cluster, monkeypatch):

@@ -34,7 +34,7 @@ from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 
-HASH = passwords.hash_password("a long password")
+HASH = passwords.NO_PASSWORD
 HOSTS = {server: f"10.0.0.{server}:7001" for server in range(1, 7)}
 MEMBERS = g.GroupMembers({server: HOSTS[server] for server in (1, 2, 3)}, last_used_id=3)
 CREATE = g.CreateGroup("a", HOSTS)

@@ -15,7 +15,6 @@ from bolt_groups import BoltGroups
 from neo4j.exceptions import ClientError, Neo4jError, TransientError
 
 from rayft.actors.base import formats
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.execution.database import RemoteDatabase
 from rayft.actors.database.gateway.cluster import heartbeats, publishing
 from rayft.actors.database.gateway.cluster.moving import MoveDriver
@@ -87,7 +86,6 @@ def started(further):
         patch.setattr(publishing, "ROUND_SECONDS", 0.03)
         patch.setattr(heartbeats, "INTERVAL_SECONDS", 0.03)
         patch.setattr(export, "PIECE_BYTES", 20_000)
-        patch.setattr(passwords, "_LOG_N", 4)
         for _ in range(further):
             found.add_group()
         yield found

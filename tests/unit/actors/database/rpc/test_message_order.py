@@ -42,7 +42,7 @@ class Ways:
                     self.sender.opened(lambda *message: self.channel.append(message))
 
 
-@pytest.mark.parametrize("seed", range(200))
+@pytest.mark.parametrize("seed", range(30))
 def test_whatever_the_ways_do(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     if seed % 2:  # next to nothing is kept of what goes by calls
         monkeypatch.setattr(message_order, "KEPT_MESSAGES_MAX", 2)

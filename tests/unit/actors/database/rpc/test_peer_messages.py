@@ -5,7 +5,7 @@ from __future__ import annotations
 import struct
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from little_cluster import LittleCluster
 
@@ -48,6 +48,7 @@ def test_there_and_back(note: Note) -> None:
 
 
 @given(NOTES)
+@settings(max_examples=100)
 def test_cut_short_is_refused(note: Note) -> None:
     data = encode_note(note)
     whole = 33 if isinstance(note, ImageChunk) else len(data)
@@ -57,6 +58,7 @@ def test_cut_short_is_refused(note: Note) -> None:
 
 
 @given(st.binary(max_size=60))
+@settings(max_examples=100)
 def test_noise_is_refused_or_is_a_note(data: bytes) -> None:
     try:
         assert encode_note(decode_note(data)) == data

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rayft.actors.database.state_machine import log_commands
@@ -73,6 +73,7 @@ def test_cluster_there_and_back() -> None:
         lambda kind, data: bytes((1, kind)) + data, st.integers(1, 5), st.binary(max_size=80)
     )
 )
+@settings(max_examples=100)
 def test_what_is_decoded_is_what_was_encoded(payload: bytes) -> None:
     try:
         command = log_commands.decode(payload)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.actors.database.state_machine import log_commands
@@ -428,7 +428,6 @@ STEPS = st.lists(
 
 
 @pytest.mark.extended
-@settings(max_examples=150, deadline=None)
 @given(STEPS)
 def test_whatever_happens_all_replicas_agree(steps: list[str]) -> None:
     with pytest.MonkeyPatch.context() as patch:

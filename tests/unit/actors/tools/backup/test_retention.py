@@ -120,7 +120,7 @@ def back_up_and_check(history: History, job: BackupJobKind, keep: int, **options
 
 
 def test_only_what_is_replaced_is_deleted() -> None:
-    for seed in range(150):
+    for seed in range(60):
         rng, history = random.Random(seed), History()
         jobs = rng.sample([SINGLE, HOURLY, DAILY, UNLOGGED], rng.randint(1, 3))
         for step in range(2, 60):

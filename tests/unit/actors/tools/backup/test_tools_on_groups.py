@@ -20,7 +20,6 @@ from websockets.http11 import Request
 import rayft
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.backup_commands import _in_this_context, backup, restore
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.gateway.cluster import heartbeats
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.connections.metrics import Metrics
@@ -67,7 +66,6 @@ class Groups(Site, BoltGroups):
 
 @pytest.fixture(autouse=True)
 def logins(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(passwords, "_LOG_N", 2)
     monkeypatch.setattr(heartbeats, "INTERVAL_SECONDS", 0.05)
     monkeypatch.setenv("NEO4J_USERNAME", ADMINISTRATOR)
     monkeypatch.setenv("NEO4J_PASSWORD", PASSWORD)

@@ -16,7 +16,6 @@ from neo4j.exceptions import AuthError, ClientError
 
 import rayft
 from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.restored_access import AccessRequest, decide_access
 from rayft.actors.database.auth.roles import BUILT_IN, RoleChange
 from rayft.actors.database.auth.saved_access import encode_access
@@ -47,7 +46,6 @@ def handle(site: Site, user: str = ADMINISTRATOR) -> rayft.Database:
 
 @pytest.fixture
 def site(monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
-    monkeypatch.setattr(passwords, "_LOG_N", 2)
     monkeypatch.setenv("NEO4J_USERNAME", ADMINISTRATOR)
     monkeypatch.setenv("NEO4J_PASSWORD", PASSWORD)
     with Site(1) as first:

@@ -107,8 +107,7 @@ def test_the_shell_export_and_backup_take_a_past_state(
         names(db.as_of(before))
 
 
-def test_the_privileges_of_today_hold_in_the_past(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
+def test_the_privileges_of_today_hold_in_the_past() -> None:
     settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
     with ExitStack() as stack:
         site = Site(stack.enter_context(BoltCluster(3, settings)), stack, [])

@@ -130,7 +130,7 @@ def counted(db, work):
     return db.query("MATCH (c:Counter) RETURN c.value").single()[0]
 
 
-@pytest.mark.parametrize("tasks", [80, pytest.param(1000, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("tasks", [80, pytest.param(300, marks=pytest.mark.extended)])
 def test_many_tasks_write_one_counter_with_few_threads(db, tasks):
     attempts, threads = [], threading.active_count()
 

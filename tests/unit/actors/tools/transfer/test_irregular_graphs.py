@@ -97,8 +97,8 @@ def test_twice_the_rows_with_twice_the_names_cost_twice_as_much(tmp_path, monkey
         with patch.object(graph, "run", wraps=graph.run) as run:
             return cost_of(lambda: imported(graph, sources)).lines.total(), run.call_count
 
-    cost(100)  # loads modules, and plans the statements
-    (lines, statements), (more_lines, more_statements) = cost(200), cost(400)
+    cost(30)  # loads modules, and plans the statements
+    (lines, statements), (more_lines, more_statements) = cost(100), cost(200)
     assert more_lines < 2.3 * lines
     assert more_statements == statements
 

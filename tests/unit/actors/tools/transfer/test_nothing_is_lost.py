@@ -167,7 +167,7 @@ def random_tables(rng: Random) -> dict[str, list[dict[str, str]]]:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(40))
+@pytest.mark.parametrize("seed", [0, 3, 4, 5, 6, 17, 20, 22, 24, 33])  # others reach no more code
 def test_random_tables_with_random_answers(command: Command, capsys, seed: int) -> None:
     rng = Random(seed)
     tables, flags = random_tables(rng), ["r"]

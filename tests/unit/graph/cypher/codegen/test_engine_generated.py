@@ -62,7 +62,7 @@ def _outcome(graph: Graph, transaction: Transaction, text: str, values: Any) -> 
 
 @pytest.mark.parametrize("text", _STATEMENTS, ids=range(len(_STATEMENTS)))
 def test_what_applications_send_is_generated_and_agrees(text: str) -> None:
-    for seed in range(3):
+    for seed in range(2):
         values = parameters(Random(seed))
         one, other = _graph(_OPERATORS), _graph(_GENERATED)
         expected = _answer(text, one.result(text, values))

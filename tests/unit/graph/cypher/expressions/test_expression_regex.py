@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.graph.cypher.expressions.regex import matches_regex
@@ -92,7 +92,6 @@ patterns = st.recursive(atoms, compounds, max_leaves=8)
 
 
 @given(patterns, st.text("abc \n", max_size=7))
-@settings(max_examples=200, deadline=None)
 def test_the_translation_agrees_with_re(pattern, text):
     expected = re.fullmatch(pattern, text, re.ASCII) is not None
     assert matches_regex(text, pattern, nothing) is expected

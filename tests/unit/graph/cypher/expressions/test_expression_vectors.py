@@ -67,21 +67,18 @@ def agree(text, scalar, a, b):
 
 @pytest.mark.parametrize("operator", [*SCALAR_COMPARISONS])
 @given(columns())
-@settings(max_examples=30, deadline=None)
 def test_comparisons(operator, pair):
     agree(f"a {operator} b", SCALAR_COMPARISONS[operator], *pair)
 
 
 @pytest.mark.parametrize("operator", [*SCALAR_OPERATORS])
 @given(columns(kinds=("int", "small", "float", "mixed")))
-@settings(max_examples=30, deadline=None)
 def test_arithmetic(operator, pair):
     agree(f"a {operator} b", SCALAR_OPERATORS[operator], *pair)
 
 
 @pytest.mark.parametrize("operator", [*SCALAR_OPERATORS, *SCALAR_COMPARISONS])
 @given(columns(count=1, kinds=("int", "float", "string")), integers | floats | st.none())
-@settings(max_examples=20, deadline=None)
 def test_constants_on_either_side(operator, pair, constant):
     scalar = {**SCALAR_OPERATORS, **SCALAR_COMPARISONS}[operator]
     (a,) = pair
@@ -96,7 +93,6 @@ def test_constants_on_either_side(operator, pair, constant):
 
 @pytest.mark.parametrize("operator", ["+", "||", "-"])
 @given(columns(kinds=("string", "int", "float")))
-@settings(max_examples=60, deadline=None)
 def test_concatenation(operator, pair):
     scalar = SCALAR_OPERATORS[operator]
     agree(f"a {operator} b", scalar, *pair)
@@ -127,7 +123,6 @@ def exclusion(a, b):
     ("operator", "scalar"), [("AND", conjunction), ("OR", disjunction), ("XOR", exclusion)]
 )
 @given(columns(kinds=("bool",)))
-@settings(max_examples=40, deadline=None)
 def test_logic(operator, scalar, pair):
     agree(f"a {operator} b", scalar, *pair)
     agree(f"NOT (a {operator} b)", lambda a, b: exclusion(scalar(a, b), True), *pair)
@@ -141,7 +136,6 @@ def membership(value, items):
 
 
 @given(columns(count=1), st.lists(element_kinds["mixed"] | st.none(), max_size=6))
-@settings(max_examples=40, deadline=None)
 def test_membership_in_a_constant_list(pair, items):
     (a,) = pair
     naive = [membership(value, items) for value in a]
@@ -167,7 +161,6 @@ TEXTS = [
 @pytest.mark.extended
 @pytest.mark.parametrize("text", TEXTS)
 @given(columns(kinds=("small", "float")))
-@settings(max_examples=20, deadline=None)
 def test_a_chunk_gives_what_its_rows_give(text, pair):
     a, b = pair
     whole = outcome(lambda: evaluate(text, {"a": column(a), "b": column(b)}))
@@ -240,6 +233,7 @@ def test_parts_of_strings(number):
 @example(([[1.0, 2.0**53, 2.0**63, -0.0, 0.5, None]], [[0, 2**53 + 1, 1, None, 2**63 - 1, 1]]))
 @example(([[True, "1", 1, 1.0, NodeRef(1)]], [[1, 1]]))
 @example(([[1, NodeRef(1), None]], [[NodeRef(0), NodeRef(1), None]]))
+@settings(max_examples=100)
 def test_a_join_finds_the_rows_that_are_equal(sides):
     left, right = (list(zip(*side, strict=True)) for side in sides)
     naive = [

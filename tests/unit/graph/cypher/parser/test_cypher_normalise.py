@@ -4,7 +4,7 @@ import dataclasses
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.graph.cypher.analysis.analysis import analyse
@@ -287,7 +287,6 @@ templates = st.sampled_from(
 )
 
 
-@settings(max_examples=150, deadline=None)
 @given(templates, expressions, expressions)
 def test_meaning_of_any_query(template: str, first: str, second: str) -> None:
     assert_same_meaning(template.format(first, second))

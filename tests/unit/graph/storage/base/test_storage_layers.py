@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.graph.storage.base import layers
@@ -14,7 +14,6 @@ STEPS = st.lists(st.one_of(st.lists(KEYS, max_size=8), st.tuples(KEYS, KEYS)), m
 
 
 @given(steps=STEPS)
-@settings(max_examples=200)
 def test_like_a_dictionary(steps: list[list[int] | tuple[int, int]]) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(layers, "LAYER_KEYS_MAX", 5)

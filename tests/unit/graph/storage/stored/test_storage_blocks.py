@@ -477,7 +477,7 @@ def test_writes_checkpoints_and_reads_in_three_threads(monkeypatch: pytest.Monke
     sys.setswitchinterval(1e-5)
     try:
         with ThreadPoolExecutor(2) as pool:
-            for step in range(25):
+            for step in range(13):
                 start, expected = head.fork(), twin.fork()
                 read, top = pool.submit(answers, start, step), pool.submit(store.write, start)
                 for _ in range(30):

@@ -128,7 +128,6 @@ def test_no_conflict_is_missed(
 
 @pytest.mark.parametrize("few", [0, 1, 3, 100])
 @given(theirs=IDS, mine=IDS)
-@settings(max_examples=50)
 def test_many_ids_are_compared_like_few(few: int, theirs: set[int], mine: set[int]) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(keys_module, "SET_KEYS_MAX", few)

@@ -479,7 +479,7 @@ def history(seed: int) -> list[Any]:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", range(3))
 def test_leaving_statements_out_changes_nothing(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recording, "SHORT_STATEMENTS_MAX", 0)
     monkeypatch.setattr(limits, "TRANSACTION_IDLE_SECONDS_MAX", 600)

@@ -74,17 +74,15 @@ class Cluster(BoltGroups):
 
 @pytest.fixture(scope="module")
 def cluster():
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        found = Cluster(3, AuthenticationSettings(True, ("ada", passwords.hash_password(PASSWORD))))
-        found.sent = []
-        with found:
-            found.drivers = {server: found.driver(server, auth=ADMIN) for server in (1, 2, 3)}
-            found.run("SHOW USERS")
-            assert (found.add_group(), found.add_group()) == (1, 2)
-            yield found
-            for driver in found.drivers.values():
-                driver.close()
+    found = Cluster(3, AuthenticationSettings(True, ("ada", passwords.hash_password(PASSWORD))))
+    found.sent = []
+    with found:
+        found.drivers = {server: found.driver(server, auth=ADMIN) for server in (1, 2, 3)}
+        found.run("SHOW USERS")
+        assert (found.add_group(), found.add_group()) == (1, 2)
+        yield found
+        for driver in found.drivers.values():
+            driver.close()
 
 
 def group_of(session):

@@ -164,19 +164,17 @@ def test_every_command_has_a_rule_a_function_and_an_example() -> None:
 
 @pytest.fixture(scope="module")
 def drivers() -> Iterator[dict[str, neo4j.Driver]]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        first = ("admin", passwords.hash_password("secret"))
-        with BoltCluster(1, AuthenticationSettings(enabled=True, administrator=first)) as cluster:
-            found = {name: cluster.driver(auth=(name, "secret")) for name in USERS}
-            ask = found["admin"].execute_query
-            for name in USERS.keys() - {"admin"}:
-                ask(f"CREATE USER {name} SET PASSWORD 'secret' CHANGE NOT REQUIRED")
-                if name in BUILT_IN:
-                    ask(f"GRANT ROLE {name} TO {name}")
-            yield found
-            for driver in found.values():
-                driver.close()
+    first = ("admin", passwords.hash_password("secret"))
+    with BoltCluster(1, AuthenticationSettings(enabled=True, administrator=first)) as cluster:
+        found = {name: cluster.driver(auth=(name, "secret")) for name in USERS}
+        ask = found["admin"].execute_query
+        for name in USERS.keys() - {"admin"}:
+            ask(f"CREATE USER {name} SET PASSWORD 'secret' CHANGE NOT REQUIRED")
+            if name in BUILT_IN:
+                ask(f"GRANT ROLE {name} TO {name}")
+        yield found
+        for driver in found.values():
+            driver.close()
 
 
 def code_of(runner: Any, text: str) -> str:

@@ -9,7 +9,6 @@ from little_cluster import LittleCluster
 from neo4j.exceptions import ClientError, ConstraintError, Forbidden
 
 import rayft
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.role_changes import ChangePrivileges
 from rayft.actors.database.auth.user_changes import change_record
 from rayft.actors.database.rpc.requests import ChangeUsers
@@ -35,13 +34,11 @@ _numbers = count()
 
 @pytest.fixture(scope="module")
 def site():
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        with Site(1) as started:
-            started.run("CREATE DATABASE tenant")
-            for name in ("neo4j", "tenant"):
-                started.run("CREATE (:Point {name: 'p'})-[:NEXT]->(:Secret {name: 's'})", name)
-            yield started
+    with Site(1) as started:
+        started.run("CREATE DATABASE tenant")
+        for name in ("neo4j", "tenant"):
+            started.run("CREATE (:Point {name: 'p'})-[:NEXT]->(:Secret {name: 's'})", name)
+        yield started
 
 
 class Person:

@@ -69,8 +69,7 @@ class Site:
 def started_site() -> Iterator[Site]:
     """Three servers whose administrator is ada."""
     events: list[Any] = []
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        patch.setattr(passwords, "_LOG_N", 4)
+    with ExitStack() as stack:
         settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
         cluster = stack.enter_context(BoltCluster(3, settings, AuditLog(events.append)))
         yield Site(cluster, stack, events)

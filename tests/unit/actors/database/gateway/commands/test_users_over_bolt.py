@@ -35,13 +35,10 @@ ADMIN = ("ada", "first")
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[BoltCluster]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)  # here nobody guesses, and everybody waits
-        patch.setattr(f"{Authenticator.__module__}.NO_PASSWORD", passwords.hash_password("unknown"))
-        administrator = (ADMIN[0], passwords.hash_password(ADMIN[1]))
-        settings = AuthenticationSettings(enabled=True, administrator=administrator)
-        with BoltCluster(authentication=settings) as running:
-            yield running
+    administrator = (ADMIN[0], passwords.hash_password(ADMIN[1]))
+    settings = AuthenticationSettings(enabled=True, administrator=administrator)
+    with BoltCluster(authentication=settings) as running:
+        yield running
 
 
 def ask(cluster: BoltCluster, auth: Any, query: str, server: int = 1, **parameters: Any) -> Any:

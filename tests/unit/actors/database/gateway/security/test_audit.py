@@ -35,8 +35,7 @@ def run(cluster: BoltCluster, auth: tuple[str, str], *queries: str, **parameters
         pass
 
 
-def test_who_did_what(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
+def test_who_did_what() -> None:
     found: list[dict[str, Any]] = []
     settings = AuthenticationSettings(True, (ADMIN[0], passwords.hash_password(ADMIN[1])))
     with BoltCluster(1, authentication=settings, audit=AuditLog(found.append)) as cluster:

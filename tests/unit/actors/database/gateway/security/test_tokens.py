@@ -204,12 +204,10 @@ def test_flags() -> None:
 
 @pytest.fixture(scope="module")
 def cluster(running: Issuer) -> Iterator[BoltCluster]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        first = (ADMIN[0], passwords.hash_password(ADMIN[1]))
-        oidc = asdict(OidcSettings(running.url, [AUDIENCE]))
-        with BoltCluster(1, AuthenticationSettings(True, first, oidc)) as found:
-            yield found
+    first = (ADMIN[0], passwords.hash_password(ADMIN[1]))
+    oidc = asdict(OidcSettings(running.url, [AUDIENCE]))
+    with BoltCluster(1, AuthenticationSettings(True, first, oidc)) as found:
+        yield found
 
 
 def expire_logins(cluster: BoltCluster) -> None:

@@ -29,22 +29,19 @@ AUDITED: list[dict[str, Any]] = []
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[BoltCluster]:
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(passwords, "_LOG_N", 4)
-        first = ("admin", passwords.hash_password("secret"))
-        settings = AuthenticationSettings(enabled=True, administrator=first)
-        with BoltCluster(3, settings, AuditLog(AUDITED.append)) as running:
-            with running.driver(auth=ADMIN) as driver:
-                for name in ("neo4j", "sales", "staff-eu"):
-                    driver.execute_query("CREATE DATABASE $name IF NOT EXISTS", name=name)
-                    driver.execute_query("CREATE (:Here {name: $n})", n=name, database_=name)
-                driver.execute_query("CREATE ALIAS latest FOR DATABASE sales")
-                driver.execute_query(
-                    "CREATE USER ada SET PASSWORD 'secret' CHANGE NOT REQUIRED "
-                    "SET HOME DATABASE sales"
-                )
-                driver.execute_query("GRANT ROLE editor TO ada")
-            yield running
+    first = ("admin", passwords.hash_password("secret"))
+    settings = AuthenticationSettings(enabled=True, administrator=first)
+    with BoltCluster(3, settings, AuditLog(AUDITED.append)) as running:
+        with running.driver(auth=ADMIN) as driver:
+            for name in ("neo4j", "sales", "staff-eu"):
+                driver.execute_query("CREATE DATABASE $name IF NOT EXISTS", name=name)
+                driver.execute_query("CREATE (:Here {name: $n})", n=name, database_=name)
+            driver.execute_query("CREATE ALIAS latest FOR DATABASE sales")
+            driver.execute_query(
+                "CREATE USER ada SET PASSWORD 'secret' CHANGE NOT REQUIRED SET HOME DATABASE sales"
+            )
+            driver.execute_query("GRANT ROLE editor TO ada")
+        yield running
 
 
 @pytest.fixture(scope="module", params=["bolt", "neo4j"])

@@ -7,7 +7,7 @@ after, changes of leader, snapshots, lost batches, and names that were forgotten
 from __future__ import annotations
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 from machines import Machines, metadata
 
@@ -238,7 +238,6 @@ RECORDS = st.lists(
 )
 
 
-@settings(max_examples=200, deadline=None)
 @given(RECORDS, st.integers(0, 40))
 def test_the_same_log_gives_the_same_names_whatever_the_snapshot(
     log: list[Named], snapshot_at: int

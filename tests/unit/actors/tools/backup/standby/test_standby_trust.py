@@ -14,7 +14,6 @@ from neo4j.exceptions import ClientError
 
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.cli.follow_command import follow
-from rayft.actors.database.auth import passwords
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby import database as standby
@@ -60,7 +59,6 @@ class Pair:
 
 @pytest.fixture
 def pair(monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
-    monkeypatch.setattr(passwords, "_LOG_N", 2)
     monkeypatch.setenv("NEO4J_USERNAME", ADMINISTRATOR)
     monkeypatch.setenv("NEO4J_PASSWORD", PASSWORD)
     for name in ("POLL_SECONDS", "DIRECTORY_SECONDS", "AGAIN_SECONDS"):

@@ -291,7 +291,6 @@ def test_a_copy_that_was_cut_off(
 def test_the_source_has_a_login_of_its_own(
     target: Database, run: Run, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    monkeypatch.setattr(passwords, "_LOG_N", 4)
     login = ("ada", passwords.hash_password("hunter2"))
     with BoltCluster(1, AuthenticationSettings(enabled=True, administrator=login)) as cluster:
         address, user = f"bolt://{cluster.address()}", ("--source-username", "ada")

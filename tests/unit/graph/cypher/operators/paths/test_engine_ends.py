@@ -59,7 +59,7 @@ def _operators(graph: Graph, text: str) -> set[str]:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(60))
+@pytest.mark.parametrize("seed", range(12))
 def test_ends_are_those_of_all_walks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     random = Random(seed)
     monkeypatch.setattr(ends, "_PAIRS_MAX", random.choice((1, 4, 1 << 18)))

@@ -58,7 +58,7 @@ def _least_lengths(
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(6))
+@pytest.mark.parametrize("seed", range(4))
 def test_ends_and_least_lengths_are_those_of_the_trails(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:

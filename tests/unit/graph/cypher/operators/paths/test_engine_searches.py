@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Any, NamedTuple
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.graph.engine import QueryLimits
@@ -239,7 +239,6 @@ _BOUND = [
 
 
 @pytest.mark.extended
-@settings(max_examples=60, deadline=None)
 @given(
     _edges,
     st.sampled_from(["->", "<-", "-"]),

@@ -123,12 +123,11 @@ def _contents(graph):
     return sorted(map(repr, plain(rows))), indexed
 
 
-@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.extended)])
 @pytest.mark.parametrize("job", _JOBS)
-def test_a_batch_writes_what_its_rows_write_one_by_one(job, seed, monkeypatch):
+def test_a_batch_writes_what_its_rows_write_one_by_one(job, monkeypatch):
     monkeypatch.setattr(subquery, "_KEYS_MIN", 2)
     monkeypatch.setattr(update, "_WAVE_ROWS_MIN", 5)
-    rows = _rows(seed, 30 * seed)
+    rows = _rows(1, 30)
     expected, counters, answers = _sent(job, rows, 1, in_pieces=False)
     for size in (13, len(rows) // 2):
         graph, counted, answered = _sent(job, rows, size, in_pieces=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.graph.cypher import plan as p
@@ -171,7 +171,6 @@ _values = st.one_of(
 )
 
 
-@settings(max_examples=40, deadline=None)
 @given(st.lists(st.tuples(_values, st.integers(0, 2)), max_size=12), st.booleans())
 @pytest.mark.undrawn
 def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -> None:
