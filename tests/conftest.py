@@ -37,6 +37,7 @@ if 0 <= _soft < 4096 <= _hard:
     resource.setrlimit(resource.RLIMIT_NOFILE, (4096, _hard))
 
 # ``make fuzz`` and ``make drawn`` try new examples each time. All other runs repeat a few.
+# A test that needs more than these few has a number of its own.
 settings.register_profile("fuzz", deadline=None, max_examples=500, derandomize=False)
 settings.register_profile("drawn", deadline=None, max_examples=50, derandomize=False)
 settings.register_profile("quick", deadline=None, max_examples=25, derandomize=True)
@@ -130,16 +131,6 @@ def _set_timer(seconds, file, current_second):
 
 def pytest_sessionfinish():
     faulthandler.cancel_dump_traceback_later()
-
-
-@pytest.fixture(scope="session", autouse=True)
-def cheap_passwords():
-    """A real hash takes a third of a second. Only servers in other processes compute those."""
-    from rayft.actors.database.auth import passwords
-    from rayft.actors.database.gateway.security import authentication
-
-    passwords._LOG_N = 4
-    authentication.NO_PASSWORD = passwords.hash_password(os.urandom(16).hex())
 
 
 @pytest.fixture(autouse=True)

@@ -19,11 +19,12 @@ def test_triggers_go_on_with_expiry_and_after_a_lost_leader() -> None:
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize("seed", [0, 3])
 @pytest.mark.parametrize(
     "name", [name for name, (step, _) in STEPS.items() if step.__module__.endswith("troubles")]
 )
-def test_the_other_features_know_of_triggers(name: str) -> None:
-    live(0, script=[name])
+def test_the_other_features_know_of_triggers(name: str, seed: int) -> None:
+    live(seed, script=[name])
 
 
 @pytest.mark.extended

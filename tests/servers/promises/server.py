@@ -21,6 +21,7 @@ import pytest
 
 import rayft
 from rayft.actors.base.clock import server_clock
+from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.execution import statement_context
 from rayft.actors.database.execution.runtime import Runtime
@@ -129,6 +130,7 @@ def running(directory: Path, users: dict[str, str], *, further: bool = False) ->
             patch.setattr(module, name, WAIT_SECONDS)
         patch.setattr(statement_context, "QueryLimits", limits)
         patch.setattr(tables, "_unbound", cache(tables._unbound.__wrapped__))
+        patch.setattr(passwords, "_LOG_N", 4)
         with_reader = partial(threads.assemble, server.Assembly)
         patch.setattr(server, "Assembly", server.Assembly if further else with_reader)
         patch.setattr(gateway, "Router", router)

@@ -97,6 +97,7 @@ def test_seeds_with_readers() -> None:
     for result in results:
         assert result.failure is None, report(result)
     assert any(result.count.get("readers: done") for result in results)
+    assert any(result.count.get("rights revoked") for result in results)
 
 
 @pytest.mark.extended

@@ -44,9 +44,9 @@ def test_databases_branches_past_rights_and_backups(archive: Path) -> None:
                 restored = place.run_program([*restore, f"--address={address}"])
                 assert restored.wait() == 0, restored.output
             with rayft.connect(address, auth=("ada", "analytical")) as db:
-                # Each start reads the database, a branch and a past state, and both read all.
+                # The starts share the branches and the past states between them.
                 states = list(expected)
-                for state in states[:4] if is_first_start else ["shop", *states[4:]]:
+                for state in states[:4] if is_first_start else ["backup", "shop", *states[4:]]:
                     assert answers(db.use(state)) == expected[state], state
                 for written in ("CREATE (:Passing)", "MATCH (n:Passing) DELETE n"):
                     db.use("shop").query(written)

@@ -17,6 +17,9 @@ def started() -> Iterator[Cluster]:
 @pytest.fixture(scope="module")
 def cluster(started: Cluster) -> Cluster:
     """Three servers with an empty graph."""
+    if started.command.process.poll() is not None:  # a test has stopped it, and then failed
+        started.place.kill_everything()
+        started.start()
     started.wait_until_whole()
     with started.driver(1, "neo4j") as driver, driver.session() as session:
         session.run("MATCH (n) CALL (n) { DETACH DELETE n } IN TRANSACTIONS").consume()

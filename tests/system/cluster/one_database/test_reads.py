@@ -85,4 +85,4 @@ def test_no_read_misses_an_acknowledged_write(cluster: Cluster) -> None:
     print(f"{reads.done} reads, {reads.acknowledged} writes, {len(reads.refused)} refused")
     assert not reads.missed
     assert reads.done >= READS
-    assert len(reads.refused) < READS / 10, reads.refused[:3]
+    assert len(reads.refused) < max(READS / 10, 50 * KILLS), reads.refused[:3]

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import sys
+
 import pytest
 
 from rayft.actors.database.readers import board
@@ -15,7 +18,10 @@ def entries(first: int, last: int, size: int = 3) -> list[Entry]:
     return [Entry(i, 2, EntryKind.COMMAND, bytes([i % 256]) * size) for i in range(first, last + 1)]
 
 
-@pytest.mark.skipif(board.shared_board() is None, reason="this Python has no memfd_create")
+@pytest.mark.skipif(
+    sys.platform != "linux" or not hasattr(os, "memfd_create"),
+    reason="this Python has no memfd_create",
+)
 def test_another_mapping_shows_what_is_posted() -> None:
     own = board.shared_board()
     other = board.open_board(own.path)

@@ -211,7 +211,7 @@ def _check_lookups(rng: random.Random, root: Root, model: Model, index: IndexInf
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(4))
 def test_random_histories_with_forks(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     change(monkeypatch, drawn(seed, "storage.index", "storage.reading", "storage.base.layers"))
     rng, ids = random.Random(seed), count()

@@ -264,7 +264,7 @@ def _parameters(rng: Random) -> dict[str, Any]:
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("seed", range(1))
+@pytest.mark.parametrize("seed", range(2))
 def test_indexes_on_parts_give_what_scans_give(graph: Graph, seed: int) -> None:
     rng, scanned = Random(seed), Graph()
     scanned.limits = graph.limits

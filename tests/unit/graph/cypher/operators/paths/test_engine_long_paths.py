@@ -56,7 +56,7 @@ def test_trails_in_segments(seed, head, monkeypatch):
     assert sorted(lengths) == sorted((len(trail),) for _, trail in expected)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", range(6))
 @pytest.mark.parametrize("head", ["", ">"])
 def test_the_shortest_trails_to_every_node(seed, head, monkeypatch):
     if seed < 4:  # bridges are looked for at once
