@@ -12,6 +12,7 @@ make. If it is allowed, it must leave the whole graph, hidden data included, as 
 from __future__ import annotations
 
 import argparse
+import re
 import sys
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -348,6 +349,24 @@ def _applied(root: Root, write_set: w.WriteSet) -> Root | None:
     return after
 
 
+def _only_new_ids_differ(wanted: _Outcome, got: _Outcome, after: Root) -> bool:
+    """Whether two methods have written the same, and have only numbered it in another order.
+
+    Generated code creates entities row by row, and operators clause by clause. The two users may
+    get different methods, because only the administrator's plans ignore pending changes.
+    """
+
+    def anonymous(rows: list[Any]) -> list[str]:
+        return sorted(re.sub(r"\b[1-9]00\d{3}\b", "new", repr(row)) for row in rows)
+
+    def shown(outcome: _Outcome, root: Root) -> list[Any]:
+        answers = [(anonymous(rows), rest) for rows, *rest in outcome.answers]
+        return [*answers, *map(anonymous, _plain(_everything(root)))]
+
+    one, other = (list(map(type, outcome.write_set.steps)) for outcome in (wanted, got))
+    return len(got.answers) > 1 and one != other and shown(wanted, after) == shown(got, got.root)
+
+
 def _judge(grants: list[Grant], root: Root, wanted: _Outcome, got: _Outcome) -> str:
     """Say what kind of case two outcomes are. Raises ``Difference`` if they disagree."""
     code = got.error and got.error.code
@@ -364,6 +383,8 @@ def _judge(grants: list[Grant], root: Root, wanted: _Outcome, got: _Outcome) -> 
                 return "read" if any(answer[0] for answer in got.answers) else "empty"
             if _plain(_everything(got.root)) == _plain(_everything(after)):
                 return "written"
+        if got.error is None and _only_new_ids_differ(wanted, got, after):
+            return "written by another method"
     elif code == _FORBIDDEN and not allowed:
         return "refused"
     elif code == ConstraintError.code and not _applied(root, wanted.write_set):
