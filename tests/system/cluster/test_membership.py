@@ -386,15 +386,16 @@ def test_a_server_that_lost_its_directory_is_replaced(own: OwnCommands) -> None:
 
 @pytest.mark.slow
 def test_the_first_server_can_be_removed_and_its_host_stays_rays_head(own: OwnCommands) -> None:
-    own.do("REMOVE SERVER 1", 4)
+    one, other = sorted(own.running.keys() - {HEAD})  # which the tests above may have replaced
+    own.do("REMOVE SERVER 1", one)
     own.running[HEAD].wait_for("^server 1 was removed from the cluster. This command continues")
-    own.wait_for_voters(4, 5, server=4)
-    bookmarks = own.write(5, "without the first")
-    assert "without the first" in own.names(4, bookmarks)
+    own.wait_for_voters(one, other, server=one)
+    bookmarks = own.write(other, "without the first")
+    assert "without the first" in own.names(one, bookmarks)
     # Stopped and started again it is still the head, and nothing else.
     assert own.running[HEAD].stop() == 0
     own.start(HEAD).wait_for("^server 1 was removed from the cluster. This command continues")
-    own.write(4, "the head is back")
+    own.write(one, "the head is back")
 
 
 def _readers(own: OwnCommands) -> set[str]:
