@@ -93,6 +93,19 @@ def test_keys_find_their_nodes(way: str, as_text: bool, monkeypatch: pytest.Monk
     assert bool(graph.listed) is (way != "column")
 
 
+@pytest.mark.parametrize("has_index", [False, True])
+def test_short_and_long_columns_are_looked_up_together(has_index, monkeypatch):
+    monkeypatch.setattr(existing, "_SHARED_KEYS_MAX", 3)
+    graph, identity = Graph(), NodeIdentity("A", ("k",), ("long",))
+    graph.run("UNWIND range(10, 19) AS key CREATE (:A {k: key})", {})
+    if has_index:
+        graph.run("CREATE INDEX FOR (a:A) ON (a.k)", {})
+    asked = [[14, 13, 12, 11], [19, 5, 19, 10], [15, 16, 17, 18, 99], [12]]
+    found = Existing(graph).nodes_with_each([Keys("", np.array(one), identity) for one in asked])
+    expected = [[4, 3, 2, 1], [9, NOWHERE, 9, 0], [5, 6, 7, 8, NOWHERE], [2]]
+    assert [ids.tolist() for ids in found] == expected
+
+
 @pytest.mark.parametrize("data", [None, "text", b"", b"\0\0\0\0\1\0\0", b"\xff\xff\xff\xff\1\0\3"])
 def test_what_is_no_column_of_keys_is_refused(data: Any) -> None:
     with pytest.raises(ClientError, match="needs a byte array that encodes a column"):
