@@ -27,7 +27,8 @@ def any_successor_will_do(patch: pytest.MonkeyPatch) -> None:
         own = situation.evidence.figures[situation.leader.server]
         if own.disk.usual_ms < situation.thresholds.slow_ms or not situation.others:
             return leadership.better_leader(situation)
-        return leadership.Move(leadership.ranking(situation)[0].server, leadership.Reason.SLOW)
+        # The monitor takes the reason SLOW only for a leader that the verdict names.
+        return leadership.Move(leadership.ranking(situation)[0].server, leadership.Reason.HUNG)
 
     patch.setattr(health_monitor, "better_leader", better_leader)
 
