@@ -50,7 +50,7 @@ macos:
 slow: libraries  ## run the tests that take too long for CI
 	# What some examples want besides.
 	$(PYTHON) -m pip install -q build ipykernel 'ray[serve]' onnxruntime 'tokenizers>=1' huggingface_hub
-	$(PYTHON) -m pip install -q s3fs 'moto[s3]' flask flask-cors
+	$(PYTHON) -m pip install -q s3fs 'moto[s3]' flask flask-cors 'ladybug==0.22.*'
 	LIBRARIES=$(LIBRARIES) $(PYTHON) -m pytest -m slow
 
 # Libraries that tests/system/cluster/test_libraries.py runs on Rayft, in an environment of their own.

@@ -32,7 +32,7 @@ def test_the_others_go_on_and_take_a_new_host_in() -> None:
 
         rig[1].cut_power()
         for server, process in DYING:
-            lives = database.lives()
+            lives = eventually(database.lives, "a leader answers")
             database.kill(server, process)
             eventually(
                 lambda s=server, before=lives: (
