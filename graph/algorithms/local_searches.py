@@ -27,8 +27,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 __all__ = ["local_search"]
 
 # A search with more sources than this and no cost limit runs as a ``Job`` on a full projection,
-# which may get a process of its own.
-_SOURCES_MAX = 8  # drawn: 0..4
+# which may get a process of its own. The manual names this limit: a projection checks all weights.
+_SOURCES_MAX = 8
 # The fixed cost of building a projection, expressed as a number of nodes and edges.
 _PROJECTION_SIZE = 4_096  # drawn: 0..16
 # The free memory per node and edge that is required before a subgraph is copied again.

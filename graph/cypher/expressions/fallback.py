@@ -9,6 +9,7 @@ are found by splitting the chunk repeatedly.
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import ceil
 
 import numpy as np
 
@@ -172,7 +173,7 @@ class _FallibleExpression:
                     pieces.append((rows, result))
                     failed[rows] = False
                 elif len(rows) > 1 and not (types_decide and isinstance(result, CypherTypeError)):
-                    size = len(rows) // _SPLIT_PARTS if len(rows) > _SINGLY_ROWS_MAX else 1
+                    size = ceil(len(rows) / _SPLIT_PARTS) if len(rows) > _SINGLY_ROWS_MAX else 1
                     pending += [rows[at : at + size] for at in range(0, len(rows), size)]
         return pieces, failed
 

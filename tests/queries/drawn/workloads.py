@@ -32,6 +32,8 @@ from tests.queries.tck.databases import EngineDatabase
 _TESTS = next(folder for folder in Path(__file__).parents if folder.name == "tests")
 # Rows that no ORDER BY orders may be collected, and added up, in another order.
 _SAME = ("", "order in lists", "last digits")
+# These settings leave gaps between ids. A generated function that gives up has used some.
+_SKIPPING_IDS = ("aged", "cypher.codegen.policy")
 # The workload ``restricted`` also compares what Cypher leaves undefined, because that could reveal
 # hidden data. These settings would make the two users differ there.
 _CHOOSING_WHAT_IS_UNDEFINED = (
@@ -43,8 +45,6 @@ _CHOOSING_WHAT_IS_UNDEFINED = (
     "restricted.reads._PAGE",
     "storage.cells.properties._PAGE",
     "storage.index.search_entries._WAITING",
-    # A generated function that gives up has used some ids.
-    "cypher.codegen.policy",
     # Each kind of search finds another one of several shortest paths.
     "traversal.network.Network.narrow",
 )
@@ -55,7 +55,7 @@ def _without(settings, *prefixes):
 
 
 def _restricted(seed, settings, case=None):
-    with applied(_without(settings, "spilling", "aged", *_CHOOSING_WHAT_IS_UNDEFINED)):
+    with applied(_without(settings, "spilling", *_SKIPPING_IDS, *_CHOOSING_WHAT_IS_UNDEFINED)):
         return restricted.check_seed(seed, given_texts=[case] if case else ())
 
 
@@ -101,7 +101,9 @@ def _cases(seed, settings, case=None):
     command = [sys.executable, "-m", "pytest", "-qx", "--tb=short", f"--hypothesis-seed={seed}"]
     command += ["--hypothesis-profile=drawn", "-m", "not (undrawn or extended or slow)"]
     path = Random(seed).choice(marked)
-    left_out = ["statistics", "spilling", *["aged"] * ("mark.fixed_ids" in path.read_text("utf-8"))]
+    left_out = ["statistics", "spilling"]
+    if "mark.fixed_ids" in path.read_text("utf-8"):
+        left_out += _SKIPPING_IDS
     command += [f"--settings={json.dumps(_without(settings, *left_out))}", case or path]
     run = subprocess.run(command, cwd=_TESTS.parent, capture_output=True, text=True, check=False)
     if run.returncode:

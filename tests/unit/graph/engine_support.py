@@ -9,6 +9,7 @@ from pathlib import Path as File
 from random import Random
 from typing import Any
 
+import numpy as np
 import pytest
 from neo4j.time import DateTime
 
@@ -107,9 +108,18 @@ class Graph:
         return digest(self.root)
 
 
+def all_ids(scan):
+    """A page may end before its limit, so follow the scan to its end."""
+    ids, start = scan(None, 0, 1 << 30)
+    while start is not None:
+        page, start = scan(None, start, 1 << 30)
+        ids = np.concatenate([ids, page])
+    return ids
+
+
 def lay_flat(graph: Graph) -> None:
     """Read relationships until the store has laid them out flat, as it does in a busy graph."""
-    ids = graph.root.scan_nodes(None, 0, graph.root.node_count)[0]
+    ids = all_ids(graph.root.scan_nodes)
     for _ in range(40):
         graph.root.expand(ids, "both")
 

@@ -11,6 +11,9 @@ from rayft.graph.engine import Engine, Transaction
 from rayft.graph.read_set import read_set_of
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
+from tests.unit.graph.engine_support import all_ids
+
+pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
 
 ENGINE = Engine()
 GRAPH = """
@@ -55,8 +58,8 @@ def run(root: Root, text: str, first_id: int, **parameters: Any) -> WriteSet:
 
 
 def contents(root: Root) -> list[Any]:
-    nodes = root.nodes(root.scan_nodes(None, 0, 10_000)[0])
-    links = root.relationships(root.scan_relationships(None, 0, 10_000)[0])
+    nodes = root.nodes(all_ids(root.scan_nodes))
+    links = root.relationships(all_ids(root.scan_relationships))
     return [(sorted(n.labels), n.properties) for n in nodes] + [k.properties for k in links]
 
 

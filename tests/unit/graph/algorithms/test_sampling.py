@@ -16,6 +16,8 @@ from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.restricted.view import restricted
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+
 UNLIMITED = SimpleNamespace(check=lambda: None, charge=lambda size: None, expect=lambda size: None)
 NODES, LABELLED = 120, 100
 _RNG = np.random.default_rng(1)
@@ -109,7 +111,8 @@ def test_all_subsets_and_steps_are_equally_likely():
         f"UNWIND range(1, {count}) AS i CREATE (:Start)",
         "MATCH (a:Start), (b:End) CREATE (a)-[:R]->(b)",
     ).root
-    neighbours, starts = Neighbours(root, UNLIMITED, None, None, "out"), np.arange(count) + 5
+    neighbours = Neighbours(root, UNLIMITED, None, None, "out")
+    starts = np.array([*root.each_node("Start")])
     sources = sample_neighbourhoods(neighbours, starts, [3], 1)[2]
     subsets = Counter(map(frozenset, sources.reshape(count, 3).tolist()))
     steps = Counter(random_walks(neighbours, starts, 1, 1)[:, 1].tolist())
@@ -148,6 +151,7 @@ def test_wrong_arguments(graph, procedure, options, message):
 @pytest.mark.parametrize(
     ("procedure", "options"), [("sample", {"fanOuts": [-1] * 3}), ("walks", {"steps": 10_000})]
 )
+@pytest.mark.undrawn
 def test_the_memory_limit_holds(graph, procedure, options):
     limits = replace(graph.limits, memory_bytes_max=30_000)
     assert call(graph, procedure, limits)

@@ -28,6 +28,9 @@ from rayft.graph.storage.writes.compaction import compact
 from rayft.graph.values import Node
 from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
+from tests.unit.graph.engine_support import all_ids
+
+pytestmark = pytest.mark.drawn
 
 VALUES = (None, 1, 1.0, 2, True, float("nan"), "a", "b", [1], ["a"], [0.5] * 8)
 
@@ -42,11 +45,11 @@ def changed(root: Root, method: str, *arguments) -> Root:
 def facts(root: Root) -> dict[tuple, object]:
     """A graph as (of nodes, id, what) -> value."""
     found: dict[tuple, object] = {}
-    for node in root.nodes(root.scan_nodes(None, 0, 1 << 30)[0]):
+    for node in root.nodes(all_ids(root.scan_nodes)):
         found[True, node.id, "exists"] = ()
         found |= {(True, node.id, f":{label}"): True for label in node.labels}
         found |= {(True, node.id, key): repr(value) for key, value in node.items()}
-    for each in root.relationships(root.scan_relationships(None, 0, 1 << 30)[0]):
+    for each in root.relationships(all_ids(root.scan_relationships)):
         found[False, each.id, "exists"] = (each.type, each.start, each.end)
         found |= {(False, each.id, key): repr(value) for key, value in each.items()}
     return found
@@ -59,8 +62,8 @@ def differing(one: dict, other: dict) -> set[tuple]:
 def write_at_random(root: Root, ids: IdAllocator, rng: Random, count: int) -> None:
     for _ in range(count):
         step, choice = WriteSet(), rng.random()
-        nodes = root.scan_nodes(None, 0, 1 << 30)[0].tolist()
-        relationships = root.scan_relationships(None, 0, 1 << 30)[0].tolist()
+        nodes = all_ids(root.scan_nodes).tolist()
+        relationships = all_ids(root.scan_relationships).tolist()
         values = {rng.choice("abcdef"): rng.choice(VALUES)}
         if choice < 0.2 or not nodes:
             ids.nodes(rng.choice((0, 0, 3_000)))  # so that there are several chunks
@@ -160,6 +163,7 @@ def large() -> Root:
     return changed(Root.empty(), "create_nodes", ids, ("A",), {"x": names})
 
 
+@pytest.mark.undrawn
 def test_the_work_follows_the_change_of_the_branch(large):
     store = BlockStore()
     base = store.reopened(large)
@@ -172,6 +176,7 @@ def test_the_work_follows_the_change_of_the_branch(large):
     assert write_set.rows == 1 and len(pieces) < 8  # of 25 chunks
 
 
+@pytest.mark.undrawn
 def test_heaps_that_have_grown_apart_are_compared_from_their_first_difference(large):
     store = BlockStore()
     one, other = (
@@ -182,6 +187,7 @@ def test_heaps_that_have_grown_apart_are_compared_from_their_first_difference(la
     assert changed_cells(*columns, lambda: None, (NO_PACKS, NO_PACKS)).tolist() == [5]
 
 
+@pytest.mark.undrawn
 def test_conflicts_beyond_a_limit_are_only_counted(large, monkeypatch):
     monkeypatch.setattr(merging, "CONFLICTS_MAX", 2)
     parent, branch = (
@@ -258,7 +264,7 @@ def diverged_at_random(rng: Random, ids: IdAllocator, base: Root, steps: int) ->
 
 def contents(root: Root) -> tuple[dict, list[str]]:
     """The facts about nodes, and the relationships without their ids."""
-    _, ids, _ = root.expand(root.scan_nodes(None, 0, 1 << 30)[0], "out")
+    _, ids, _ = root.expand(all_ids(root.scan_nodes), "out")
     found = [(r.type, r.start, r.end, sorted(r.items())) for r in root.relationships(ids)]
     assert len(found) == root.relationship_count
     return {fact: value for fact, value in facts(root).items() if fact[0]}, sorted(map(repr, found))

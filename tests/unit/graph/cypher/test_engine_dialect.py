@@ -12,6 +12,8 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from tests.unit.graph.engine_support import Graph, answer_to
 
+pytestmark = pytest.mark.drawn
+
 NOW_MS = 1_715_949_000_000
 WRONG = "! Neo.ClientError.Statement.ArgumentError"
 LAP = "duration({hour: 26, minute: 3})"

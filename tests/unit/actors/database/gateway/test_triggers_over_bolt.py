@@ -21,6 +21,8 @@ from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.database import Standby
 from tests.servers.life.site import PASSWORD, Site
 
+pytestmark = pytest.mark.drawn
+
 AUDIT = "COMMIT EXECUTE UNWIND createdVertices AS v CREATE (:Audit {of: v.id})"
 BEFORE = f"CREATE TRIGGER before ON () CREATE BEFORE {AUDIT}"
 AFTER = f"CREATE TRIGGER after ON () CREATE AFTER {AUDIT}"
@@ -155,6 +157,7 @@ def test_no_run_has_unfiltered_events_while_the_last_release_may_lead(
     db.run("DROP TRIGGER after")
 
 
+@pytest.mark.undrawn
 def test_runs_wait_while_their_owner_lacks_the_rights(db: Tenant) -> None:
     owner = db.user(MAY)
     db.run(AFTER, user=owner)

@@ -13,6 +13,8 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.drawn
+
 # Nodes 1 to 5 in a chain, each relationship with the number of the node it leaves.
 _SCRIPT = (
     "CREATE (:A {x: 1})-[:R {w: 1}]->(:B {x: 2})-[:S {w: 2}]->(:A:B {x: 3})"
@@ -212,6 +214,7 @@ def _operators(plan: Any) -> list[str]:
 
 
 @pytest.mark.parametrize(("text", "expected", "absent"), _PLANS)
+@pytest.mark.undrawn
 def test_plans(text: str, expected: list[str], absent: list[str]) -> None:
     script = "UNWIND range(1, 9) AS i CREATE (:A {i: i}), (:B {i: i}), (:C {i: i}), (), ()"
     indexes = [f"CREATE INDEX FOR (n:{label}) ON (n.i)" for label in "AB"]

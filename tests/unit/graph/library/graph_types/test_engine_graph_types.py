@@ -13,7 +13,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
-from tests.unit.graph.engine_support import Graph
+from tests.unit.graph.engine_support import Graph, all_ids
 
 pytestmark = pytest.mark.drawn
 
@@ -224,13 +224,13 @@ def test_the_log_and_a_dump_carry_the_graph_type(closed):
 def _is_valid(root, is_closed):
     """The meaning of the graph type of the next test."""
     keys = {"A": {"x"}, "B": set(), "C": {"y"}}
-    for node in root.nodes(root.scan_nodes(None, 0, 10**6)[0]):
+    for node in root.nodes(all_ids(root.scan_nodes)):
         labels = set(node.labels)
         allowed = set().union(*(keys.get(label, ()) for label in labels))
         is_declared = labels and labels <= keys.keys() and node.properties.keys() <= allowed
         if ("A" in labels and "B" not in labels) or (is_closed and not is_declared):
             return False
-    for link in root.relationships(root.scan_relationships(None, 0, 10**6)[0]):
+    for link in root.relationships(all_ids(root.scan_relationships)):
         fits = "B" in root.labels_of(link.start) and "C" in root.labels_of(link.end)
         is_declared = link.type == "R" and link.properties.keys() <= {"x"}
         if (link.type == "R" and not fits) or (is_closed and not is_declared):
@@ -243,7 +243,7 @@ def _random_step(rng, root, width):
     step, label, key = WriteSet(), rng.choice("AABBCCD"), rng.choice("xy")
     values = Vector.from_values([None] * (width - 1) + [rng.choice([1, None])])
     nodes, links = (
-        [*scan(None, 0, 10**6)[0].reshape(-1, width)][-2:] or [[]]
+        [*all_ids(scan).reshape(-1, width)][-2:] or [[]]
         for scan in (root.scan_nodes, root.scan_relationships)
     )
     node, link, choice = rng.choice(nodes), rng.choice(links), rng.randrange(9)

@@ -18,6 +18,8 @@ from tests.unit.actors.database.gateway.commands.test_roles_over_bolt import (
     started_site,
 )
 
+pytestmark = [pytest.mark.drawn, pytest.mark.fixed_ids]
+
 UNIQUE = "CREATE CONSTRAINT one FOR (p:P) REQUIRE p.k IS UNIQUE"
 CONFLICT = "Database.MergeConflict"
 NUMBERS = count()

@@ -23,6 +23,8 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.writes.packed_changes import decode_logged
 from tests.support.make_request import Autocommit
 
+pytestmark = pytest.mark.drawn
+
 
 def ask(machines: Machines, **change: Any) -> Request:
     """Submit a change as a gateway does."""

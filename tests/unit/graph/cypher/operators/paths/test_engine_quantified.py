@@ -14,6 +14,8 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from tests.unit.graph.engine_support import Graph, lay_flat
 
+pytestmark = pytest.mark.drawn
+
 # a -> b -> c -> d -> a, and a -> c
 _SCRIPT = """
 CREATE (a:N {i: 'a', k: 1})-[:R {w: 1}]->(b:N {i: 'b', k: 2})-[:R {w: 2}]->(c:N {i: 'c', k: 3}),
@@ -183,6 +185,7 @@ def test_refused(text: str, message: str) -> None:
     assert message in str(caught.value)
 
 
+@pytest.mark.undrawn
 def test_hubs_stay_within_the_budget() -> None:
     graph = Graph(
         "CREATE (h:H) WITH h UNWIND range(1, 300) AS i CREATE (h)-[:R]->(:L {i: i})-[:R]->(h)"

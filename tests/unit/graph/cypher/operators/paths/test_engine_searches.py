@@ -14,6 +14,8 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from tests.unit.graph.engine_support import Graph, lay_flat
 
+pytestmark = pytest.mark.drawn
+
 # a - b - e is short, a - d - b - c - e is light; f is on its own, and loops.
 _SCRIPT = """
 CREATE (a:N {i: 'a', k: 1}), (b:N {i: 'b', k: 2}), (c:N {i: 'c', k: 3}), (d:N {i: 'd', k: 4}),
@@ -150,6 +152,7 @@ def test_refused(text: str, message: str) -> None:
     assert message in str(caught.value)
 
 
+@pytest.mark.undrawn
 def test_a_hub_stays_within_the_budget() -> None:
     graph = Graph(
         "CREATE (h:H) WITH h UNWIND range(1, 300) AS i CREATE (h)-[:R]->(:L {i: i})-[:R]->(h)"
@@ -160,6 +163,7 @@ def test_a_hub_stays_within_the_budget() -> None:
         graph.run("MATCH p = (:L {i: 1})-[*]->(x) RETURN count(p)")
 
 
+@pytest.mark.undrawn
 def test_levels_of_a_search_are_counted() -> None:
     graph = Graph(
         "CREATE (a:A)-[:R]->(h:H)-[:R]->()-[:R]->(i:H)-[:R]->(b:B)",

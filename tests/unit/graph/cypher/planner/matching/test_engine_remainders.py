@@ -14,6 +14,8 @@ from rayft.graph.library.procedures.user_functions import describe_function, use
 from tests.queries.differential.divided import ShuffledWorkers
 from tests.unit.graph.engine_support import Graph
 
+pytestmark = pytest.mark.drawn
+
 ERRORS = (CypherArgumentError, CypherTypeError)
 SIZE = 40
 
@@ -158,6 +160,7 @@ def test_a_missing_weight_fails_if_its_step_could_make_a_lighter_path():
         graph.run(text)
 
 
+@pytest.mark.undrawn
 def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
     graph, workers = chains.fork(), ShuffledWorkers(chains.root, fates=("sent",))
     text = "MATCH (:A)-[r WHERE r.ok]->{1,2}(c) WHERE c.good RETURN count(*)"
@@ -170,6 +173,7 @@ def test_a_worker_hands_back_a_part_with_a_failed_step(chains):
 @pytest.mark.parametrize(
     "steps", ["-[r WHERE r.ok]->+", "-[r WHERE r.ok]-*", " (()-[:S]->()-[r:R WHERE r.ok]->())+ "]
 )
+@pytest.mark.undrawn
 def test_a_failed_step_is_judged_without_listing_all_paths(steps, monkeypatch):
     monkeypatch.setattr(remainders, "_TRIAL_WORK_MAX", 100)
     graph = Graph(
@@ -200,6 +204,7 @@ def rows_made(operator):
         "(b:B {number: 1 / zero})-->({ok: 3})",
     ],
 )
+@pytest.mark.undrawn
 def test_a_failed_row_that_cannot_match_gets_no_candidates(chains, match):
     text = f"PROFILE MATCH (a:A) WITH a, a.id * 0 AS zero SKIP 0 MATCH {match} RETURN a, b"
     result = chains.transaction().run(chains.engine.prepare(text), {})
