@@ -691,6 +691,10 @@ class Replica:
     def is_pending(self, version: int) -> bool:
         return any(speculation.version == version for speculation in self.pending)
 
+    def is_settled(self, version: int) -> bool:
+        """Whether the proposal ``version`` and all earlier ones are committed or undone."""
+        return not self.pending or self.pending[0].version > version
+
     def take_back(self, version: int) -> list[Speculation]:
         """Undo the uncommitted proposal ``version`` and all later ones, and return them."""
         undone = [speculation for speculation in self.pending if speculation.version >= version]

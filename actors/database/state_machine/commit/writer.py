@@ -95,7 +95,7 @@ class Writer:
         self._committed_at = -inf
         self._staging = Staging()
         self._others_at = -inf  # when a batch without a long write was last proposed
-        # Tasks that each wait until the proposal with the given version is committed or undone.
+        # Tasks that each wait until all proposals up to the given version are committed or undone.
         self._after: deque[tuple[int, Task]] = deque()
 
     # ----------------------------------------------------------------- the queue
@@ -142,7 +142,7 @@ class Writer:
 
         Returns the seconds after which to call it again, or 0 if only an event can bring work.
         """
-        while self._after and not self._replica.is_pending(self._after[0][0]):
+        while self._after and self._replica.is_settled(self._after[0][0]):
             self._after.popleft()[1]()
         if self.waiting and self._replica.soft_state.role is not Role.LEADER:
             self._refuse(self._take(lambda _: True), Status.NOT_LEADER)

@@ -109,6 +109,19 @@ def test_a_transaction_fails_if_what_it_builds_on_is_undone(bench, request_kind)
     assert bench.do(read(1)) == [[0]]
 
 
+def test_a_lock_holder_waits_for_the_writes_before_one_that_was_undone(bench):
+    second = bench.ahead_of_increment()
+    third = bench.open()
+    request = bench.send(third, INCREMENT + " RETURN n.x")
+    bench.propose_commit(second)
+    kept, refused = bench.leader.proposals()
+    bench.leader.machine.proposal_refused(refused.token, RefusalReason.OVERLOADED)
+    bench.leader.machine.turn()
+    bench.leader.post(kept)
+    assert bench.answer(request) == [[2]]
+    assert bench.end(third) == []
+
+
 def test_a_write_that_was_undone_behind_a_committed_one_conflicts_with_nobody(bench):
     second = bench.ahead_of_increment()
     third = bench.open()
