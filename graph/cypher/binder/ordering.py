@@ -42,7 +42,11 @@ def operand_key(value: s.Expression, numbers: Mapping[str, int]) -> tuple[bool, 
         return False, 0, _structure(nodes, numbers)
     reads_row = any(isinstance(node, (s.Variable, s.CaseSubject, *PATTERNS)) for node in nodes)
     rank = _OPERAND_RANKS.get(type(value), _COMPUTED_RANK)
-    return not reads_row, rank, _structure(nodes, numbers)
+    structure = _structure(nodes, numbers)
+    if any(isinstance(node, PATTERNS) for node in nodes):
+        # The numbers of a pattern's own variables follow the written order, so they count last.
+        structure = _structure(nodes, {}) + structure
+    return not reads_row, rank, structure
 
 
 def predicate_key(test: s.Expression, numbers: Mapping[str, int]) -> tuple[int, int, _Structure]:

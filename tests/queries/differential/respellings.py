@@ -121,8 +121,17 @@ def _with_reused_aliases(clauses, random):
             taken |= {each.name for each in shape.items} | {getattr(item.expression, "name", "")}
             earlier = _names((clauses[:at], tuple(each.expression for each in shape.items)))
             if item.name not in earlier and (free := sorted(earlier - taken)):
-                clauses = _with_names(clauses, {item.name: random.choice(free)})
+                changed = _with_names(clauses, {item.name: random.choice(free)})
+                if _repeated_items(changed[at]) == _repeated_items(clauses[at]):
+                    clauses = changed
     return clauses
+
+
+def _repeated_items(clause):
+    """Which sort keys and predicates equal an item, and so mean its column (``projected.py``)."""
+    shape = clause.projection
+    wholes = [*(key.expression for key in shape.order_by), getattr(clause, "where", None)]
+    return [whole == item.expression for whole in wholes for item in shape.items]
 
 
 def respelled(query, random):
