@@ -156,15 +156,14 @@ def test_the_way_from_here_to_there_and_its_busiest_stop(
 
 @pytest.mark.slow
 def test_two_nodes_are_selected_and_the_arrows_lead_the_other_way(page: Any) -> None:
+    page.evaluate(RECORD_PAINTING)
     run_query(page, ":clear\nMATCH p = ({code: 'CPH'})-->({code: 'POR'}) RETURN p")
     page.get_by_label("Layout").select_option("layers")
     wait_for_rest(page)
-    canvas = page.locator("canvas")
-    box = canvas.bounding_box()
-    for down, keys in ((100, []), (-118, ["Shift"])):
-        canvas.click(
-            position={"x": box["width"] / 2, "y": box["height"] / 2 + down}, modifiers=keys
-        )
+    start, end = sorted(page.evaluate("painted.nodes")[:2])
+    for (left, top, width, height, _), keys in ((end, []), (start, ["Shift"])):
+        middle = {"x": left + width / 2, "y": top + height / 2}
+        page.locator("canvas").click(position=middle, modifiers=keys)
     press(page, "Shortest paths")
     assert "No path leads from Pori to København" in page.inner_text(".notes")
     page.get_by_label("Follow the arrows").uncheck()
@@ -237,10 +236,12 @@ def test_a_relationship_is_corrected(page: Any, db: neo4j.Session) -> None:
     values = (
         "{at: datetime('2026-01-31T12:00:00.000000001[Europe/Paris]'), p: point({x: 0.1, y: 2})}"
     )
+    page.evaluate(RECORD_PAINTING)
     run_query(page, f":clear\nCREATE path = ()-[:MET {values}]->() RETURN path")
     page.get_by_label("Layout").select_option("layers")
     wait_for_rest(page)
-    page.locator("canvas").click()  # the arrow goes through the middle
+    x, y = np.reshape(page.evaluate("painted.curves"), (-1, 2)).mean(axis=0).tolist()
+    page.locator("canvas").click(position={"x": x, "y": y})  # the middle of the arrow
     for key, value in {"at": "2026-07-01T08:00[Asia/Tokyo]", "p": "SRID=7203;POINT (3 4)"}.items():
         enter(page, key, value)
         answer(page, "Save")
@@ -376,6 +377,8 @@ def test_expansion_to_any_depth_and_of_a_hub(pages: dict[str, Any], db: neo4j.Se
 
 # Records the curves and the nodes of each painting, in pixels of the canvas.
 RECORD_PAINTING = """() => {
+    if (window.isRecording) return;
+    window.isRecording = true;
     const drawing = CanvasRenderingContext2D.prototype;
     const before = (name, note) => {
         const original = drawing[name];
