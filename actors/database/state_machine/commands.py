@@ -106,7 +106,7 @@ class CommandQueue:
                 executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
             elif context.deadline < executor.runtime.clock():
                 executor.reply(context, context.reply(Status.OVERLOADED))
-            elif replica.is_pending(self._proposed) or not self._writer.has_room():
+            elif not self._may_propose():
                 self._resume(context, prepared)
                 return
             elif (refusal := executor.rebind(context)) is not None:
@@ -121,13 +121,21 @@ class CommandQueue:
     def sweep(self) -> None:
         """Drop expired branches and history, unless a command's log entry is still pending."""
         replica, version = self._replica, self._replica.version
-        may_propose = self._writer.has_room() and not replica.is_pending(self._proposed)
+        may_propose = self._may_propose()
         self._mover.sweep(may_propose=may_propose)
         if may_propose and replica.version == version:
             self._branching.drop_expired()
         self._past.sweep(may_propose=may_propose and replica.version == version)
         if replica.version != version:
             self._proposed = replica.version
+
+    def _may_propose(self) -> bool:
+        """Whether the log has room, and no earlier command is pending.
+
+        A restore proposes its last entry after its command has run, and may change the directory.
+        """
+        writer, is_settled = self._writer, self._replica.is_settled(self._proposed)
+        return is_settled and writer.has_room() and not writer.changes_directory
 
     def _execute(self, context: RequestContext, prepared: object) -> None:
         replica, executor, request = self._replica, self._executor, context.request

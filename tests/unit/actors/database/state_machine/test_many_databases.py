@@ -16,6 +16,7 @@ from rayft.actors.database.rpc.peer_messages import FreshnessTold, SendNote
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, Commit, Request
 from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.restoring import restorer
 from rayft.actors.database.storage.backup_file import LogPlace, write_graph
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import RefusalReason
@@ -331,6 +332,40 @@ def test_procedures_know_the_name_of_their_database(bench: Bench) -> None:
     assert values(bench.query("captured", query)) == ["captured"]
 
 
+def uploaded_into_two(bench: Bench) -> Request:
+    """Upload a backup with the node ``a``, and return the request that ends its restore."""
+
+    def step(verb: str, **parameters: Any) -> Request:
+        text = f"RESTORE DATABASE {verb}"
+        return bench.request(requests.Restore, text, parameters=parameters, database="two")
+
+    bench.add("one", "a")
+    root = bench.leader.machine.replica.databases.named("one").view()
+    data = b"".join(write_graph(root, LogPlace(1, 1, "ab" * 16), "2026-01-01T00:00:00Z"))
+    begun = bench.answer(step("BEGIN", size=len(data), replace=False))
+    (_, ((name,),)), _ = unpack(begun.body, 0, RESULTS)
+    bench.answer(step("PART", restore=name, offset=0, data=data))
+    return step("END", restore=name)
+
+
+def test_a_command_waits_for_a_restore_that_changes_the_directory(bench, monkeypatch):
+    end, create = uploaded_into_two(bench), bench.changing(c.CreateDatabase("three"))
+    monkeypatch.setattr(restorer, "_is_lost", lambda _: True)
+    machine = bench.leader.machine
+    loads = bench.leader.for_readers = []
+    bench.submit(end)
+    machine.turn()
+    bench.leader.for_readers = None
+    loads.pop()()
+    bench.submit(create)
+    machine.turn()
+    assert len(machine.replica.pending) == 1
+    bench.settle()
+    replies = bench.leader.take()
+    assert code(replies[end.id]) == code(replies[create.id]) == ""
+    assert (bench.names("two"), bench.names("three")) == (["a"], [])
+
+
 @pytest.mark.parametrize(
     ("meanwhile", "refusal"),
     [
@@ -343,20 +378,9 @@ def test_procedures_know_the_name_of_their_database(bench: Bench) -> None:
 def test_a_backup_is_restored_into_the_database_in_which_that_began(
     bench: Bench, meanwhile: c.Change, refusal: str
 ) -> None:
-    def step(verb: str, **parameters: Any) -> Reply:
-        text = f"RESTORE DATABASE {verb}"
-        return bench.answer(
-            bench.request(requests.Restore, text, parameters=parameters, database="two")
-        )
-
-    bench.add("one", "a")
-    root = bench.leader.machine.replica.databases.named("one").view()
-    pieces = write_graph(root, LogPlace(1, 1, "ab" * 16), "2026-01-01T00:00:00Z")
-    data = b"".join(pieces)
-    (_, ((name,),)), _ = unpack(step("BEGIN", size=len(data), replace=False).body, 0, RESULTS)
-    step("PART", restore=name, offset=0, data=data)
+    end = uploaded_into_two(bench)
     bench.change(meanwhile)
-    assert code(step("END", restore=name)) == refusal
+    assert code(bench.answer(end)) == refusal
     bench.change(c.AlterDatabase("two", online=True))
     expected = [["a"], [] if refusal else ["a"], []]
     assert [bench.names(database) for database in ("one", "two", "neo4j")] == expected
