@@ -110,8 +110,9 @@ fuzz-bolt:
 	$(PYTHON) -m tests.queries.fuzz.bolt --seconds $(SECONDS)
 
 # Every scenario with every driver, and the table in bolt/README.md.
+TABLE ?= --table
 conformance:
-	$(PYTHON) -m tests.system.conformance --table
+	$(PYTHON) -m tests.system.conformance $(TABLE)
 
 # The whole server over a simulated network, disk and clock. SEEDS: how many; FIRST: the first one.
 SEEDS ?= 200
@@ -168,12 +169,13 @@ lowest-ray-up:
 	rm -rf build/lowest && .ci/lowest-versions $(CURDIR)/build/lowest tests/system/hosts/test_ray_up.py
 
 # A check that has passed on this commit leaves a file, and does not run again.
+# No check may change the checkout, so none writes its table.
 PASSED = build/release/$(shell git rev-parse HEAD)
 release-check:  ## run the long checks that a release needs; resumes after the last one that passed
 	@test -z "$$(git status --porcelain)" || { echo "commit your changes first" >&2; exit 1; }
 	@mkdir -p $(PASSED)
 	@for check in $(RELEASE_CHECKS); do \
-		test -e $(PASSED)/$$check || { $(MAKE) $$check && touch $(PASSED)/$$check; } || exit 1; \
+		test -e $(PASSED)/$$check || { $(MAKE) $$check TABLE= && touch $(PASSED)/$$check; } || exit 1; \
 	done
 
 release: release-check  ## build a wheel and a source package in dist/, check them, and tag the commit
