@@ -103,7 +103,7 @@ referee:
 # Spoiled statements, and the property-based tests with many new examples.
 fuzz:
 	$(PYTHON) -m tests.queries.fuzz --count 100000
-	$(PYTHON) -m pytest -q -n $(JOBS) -m "hypothesis and not slow" --hypothesis-profile=fuzz
+	$(PYTHON) -m pytest -q -n $(JOBS) -m "hypothesis and not slow" --hypothesis-profile=fuzz --timeout=1800
 
 # What no driver would say to a gateway, for SECONDS.
 fuzz-bolt:

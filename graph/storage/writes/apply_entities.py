@@ -64,7 +64,7 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
     node = change.id
     if node >= root.next_node_id:
         root.next_node_id = node + 1
-    elif node < root.alive.packing.stop:
+    if node < root.alive.packing.stop:
         make_slots(root, True, np.array([node]))
     counters.nodes_created += 1
     counters.labels_added += len(change.labels)
@@ -80,7 +80,7 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     relationship, source, target = change.id, change.source, change.target
     if relationship >= root.next_relationship_id:
         root.next_relationship_id = relationship + 1
-    elif relationship < root.table.packing.stop:
+    if relationship < root.table.packing.stop:
         make_slots(root, False, np.array([relationship]))
     counters.relationships_created += 1
     number = root.type_names.ids[change.type]
