@@ -30,6 +30,7 @@ def main() -> int:
         except (Exception, pytest.fail.Exception):
             traceback.print_exc()
             failed.append(seed)
+        print(f"seed {seed}: {'FAILED' if seed in failed else 'passed'}", flush=True)
     print(", ".join(f"{name} {count}" for name, count in sorted(taken.items())))
     print(f"{options.seeds - len(failed)} passed, {len(failed)} failed", *failed)
     return bool(failed)

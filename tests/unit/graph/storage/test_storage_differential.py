@@ -379,13 +379,3 @@ StorageMachine.TestCase.settings = settings(
 TestStorage = StorageMachine.TestCase
 AgedStorageMachine.TestCase.settings = settings(TestStorage.settings, max_examples=12)
 TestAgedStorage = pytest.mark.extended(AgedStorageMachine.TestCase)
-
-
-def test_the_highest_id_so_far_may_fall_into_a_pack(monkeypatch):
-    machine = AgedStorageMachine()
-    machine.patch = monkeypatch
-    pair = machine.begin(strict=False, seed=0)
-    for values in [0], [None, 0], [0], [0], [0]:
-        machine.mixed_transaction(key="p", label="A", pair=pair, picks=[0], values=values)
-    machine.create_nodes(coded=False, count=1, gap=0, labels=[], pair=pair, values={})
-    assert_same(pair.root, pair.model)

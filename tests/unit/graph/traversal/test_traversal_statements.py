@@ -267,7 +267,6 @@ def test_apoc_needs_no_cost_for_a_step_back():
 
 @pytest.mark.extended
 @pytest.mark.parametrize("name", ["python", "arrays", "python in a subgraph"])
-@pytest.mark.undrawn
 def test_a_search_ends_at_its_deadline(name):
     for text in SEARCHES:
         with forced(name), pytest.raises(LimitError, match="timeout"):
@@ -275,7 +274,6 @@ def test_a_search_ends_at_its_deadline(name):
 
 
 @pytest.mark.extended
-@pytest.mark.undrawn
 def test_a_search_keeps_to_its_budget_and_leaves_no_memory_to_the_collector():
     for text in SEARCHES:
         with pytest.raises(LimitError, match="memory budget"):
@@ -299,7 +297,6 @@ def test_a_local_search_does_not_read_a_large_graph():
 
 
 @pytest.mark.extended
-@pytest.mark.undrawn
 def test_a_large_search_goes_to_scipy_unless_the_call_would_be_too_long(monkeypatch):
     for text in SEARCHES[0], SEARCHES[3], SEARCHES[7], *SEARCHES[10:13]:
         for size_max in 20_000, 5_000:

@@ -146,6 +146,18 @@ def test_ids_in_the_range_of_a_pack_can_still_be_created(thin, packed, late):
     assert digest(packed) == digest(thin)
 
 
+def test_a_single_entity_with_the_highest_id_so_far_may_fall_into_a_pack():
+    ids, late = OLD[:150], OLD.item(150)
+    plain = write(Root.empty(), "create_nodes", ids, ("A",), {})
+    packed = write(plain, "create_relationships", ids, "R", ids, ids, {}).fork()
+    for of_nodes in (True, False):
+        repacking.pack_chunks(packed, of_nodes, sorted(plain.alive.chunks))
+    for root in (plain, packed):
+        write(root, "create_node", late, ("A",), {"n": 1})
+        write(root, "create_relationship", late, "R", late, ids.item(0), {"n": 2})
+    assert digest(packed) == digest(plain)
+
+
 def test_a_checkpoint_shares_the_blocks_that_packing_has_not_touched(thin):
     store = BlockStore()
     root = store.reopened(thin)
