@@ -30,7 +30,7 @@ def pipeline(random: Random) -> str:
         maker.carried = f"{RANK}, "
     text += maker.clauses(random.randint(1, 4))
     items, found = maker.items(kinds=("number",))
-    return f"{text} RETURN {items}{maker.first_rows(found)}"
+    return f"{text} RETURN {items}{maker.first_rows(items, found)}"
 
 
 def with_few_names(text: str) -> str:
@@ -175,10 +175,10 @@ class _Maker:
         text = ", ".join(f"{v} AS {name}" for (v, _), name in zip(values, found, strict=True))
         return "DISTINCT " * (is_plain and self.chance(0.15)) + self.carried + text, found
 
-    def first_rows(self, found: Scope) -> str:
+    def first_rows(self, items: str, found: Scope) -> str:
         if self.carried or "list" in found.values() or self.chance(0.75):
             return ""
-        keys = [name + ".i" * (found[name] == "node") + self.one("", " DESC") for name in found]
+        keys = [_sort_key(name, found[name], items) + self.one("", " DESC") for name in found]
         return f" ORDER BY {', '.join(keys)}{self.one('', ' SKIP 1', ' LIMIT 3', ' LIMIT 3')}"
 
     def projection(self) -> str:
@@ -186,7 +186,7 @@ class _Maker:
             return f"WITH * WHERE {self.test()}"
         before, (items, found) = self.scope, self.items(*self.imported, *self.reserved)
         self.scope = self.imported | found
-        cut = self.first_rows(found)
+        cut = self.first_rows(items, found)
         # A WHERE also sees the variables from before, unless rows have been merged.
         own = replace(self, reserved=(*self.reserved, *before))
         if not cut and not re.search(r"DISTINCT|(count|collect|sum|min|max|avg)\(", items):
@@ -204,7 +204,7 @@ class _Maker:
         body += inner.clauses(self.random.randint(0, 2))
         items, found = inner.items(*self.scope)
         self.scope |= found
-        body += f" RETURN {items}{inner.first_rows(found)}"
+        body += f" RETURN {items}{inner.first_rows(items, found)}"
         body = " UNION ALL ".join([body] * self.random.choice((1, 1, 1, 2)))
         head = self.one("", "", "", "OPTIONAL ") + "CALL " + f"({', '.join(seen)}) " * (not is_old)
         return f"{head}{{ {body} }}"
@@ -213,6 +213,14 @@ class _Maker:
         kinds = [self.match] * 2 + [self.projection] * 3 + [self.unwind]
         kinds += [self.call] * (not self.depth)
         return "".join(f" {self.random.choice(kinds)()}" for _ in range(number))
+
+
+def _sort_key(name: str, kind: str, items: str) -> str:
+    if kind != "node":
+        return name
+    # A whole key that repeats an item means that item's column, even if its variable is shadowed.
+    shadowed = {*re.findall(rf"\b({name[0]}_\d+)\.i AS ", items)} - {name}
+    return f"{name}.i + 0" if shadowed else f"{name}.i"
 
 
 def _shadowed(around: Scope, own: Scope) -> Scope:
