@@ -17,15 +17,22 @@ the depth of the plan no longer grows with the number of its clauses.
 
 The rows between two stages are held in memory. A clause that writes holds its input anyway, but a
 read loses its early stop at LIMIT there. So a plan of ordinary depth is never cut.
+
+A variable-length pattern can have exponentially many paths, and later rules avoid listing them only
+if they see the DISTINCT, aggregation or LIMIT that follows. So a stage goes on up to that step, if
+it is near.
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
-from rayft.graph.cypher.plan import Plan, PreviousStage, Stages, children
+from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.plan.walk import (
+    inner_plans,
     split_chain,
+    walk,
     with_children,
     with_inner_plans,
 )
@@ -36,10 +43,15 @@ __all__ = ["in_stages"]
 
 _UNCUT_DEPTH_MAX = 120  # drawn: 0..16
 _STAGE_STEPS = 32  # drawn: 3..8
+# How far a stage goes on after a step that lists paths, and how long it may become in this way.
+_STEPS_AFTER_PATHS = 16
+_LONG_STAGE_STEPS = 64
+_PATHS = (p.Repeat, p.SelectPaths, p.ShortestPath, p.VariableExpand)
+_REDUCING = (p.Aggregation, p.Distinct, p.Limit)
 _SYNTAX_ERROR = "Neo.ClientError.Statement.SyntaxError"
 
 
-def in_stages(plan: Plan) -> Plan:
+def in_stages(plan: p.Plan) -> p.Plan:
     """Cut a deep plan's long chains of steps into stages. Return any other plan unchanged.
 
     Raises:
@@ -54,35 +66,48 @@ def in_stages(plan: Plan) -> Plan:
         )
     if depth <= _UNCUT_DEPTH_MAX:
         return plan
-    plan = _cut(plan)
-    if _size(plan)[1] > PLAN_DEPTH_MAX:
-        raise LimitError(
-            f"The subqueries of the query are nested more than {PLAN_DEPTH_MAX} steps deep. Split"
-            " it into several.",
-            code=_SYNTAX_ERROR,
-        )
-    return plan
+    # Longer stages make a plan deeper, so deeply nested subqueries may have to do without them.
+    for steps_max in (_LONG_STAGE_STEPS, _STAGE_STEPS):
+        staged = _cut(plan, steps_max)
+        if _size(staged)[1] <= PLAN_DEPTH_MAX:
+            return staged
+    raise LimitError(
+        f"The subqueries of the query are nested more than {PLAN_DEPTH_MAX} steps deep. Split"
+        " it into several.",
+        code=_SYNTAX_ERROR,
+    )
 
 
-def _cut(top: Plan) -> Plan:
+def _cut(top: p.Plan, steps_max: int) -> p.Plan:
     """Cut the chain of inputs that ends with ``top``, and the chains of its inner plans."""
     first, chain = split_chain(top)
-    stages: list[Plan] = []
-    below = with_children(first, _cut)
-    for count, step in enumerate(chain):
-        if count and count % _STAGE_STEPS == 0:
+    cut_inner = partial(_cut, steps_max=steps_max)
+    stages: list[p.Plan] = []
+    below, length, wanted = with_children(first, cut_inner), 0, _STAGE_STEPS
+    for step in chain:
+        if length >= min(wanted, steps_max):
             stages.append(below)
-            below = PreviousStage(rows=below.rows)
-        below = replace(with_inner_plans(step, _cut), input=below)
-    return Stages((*stages, below), rows=top.rows) if stages else below
+            below, length, wanted = p.PreviousStage(rows=below.rows), 0, _STAGE_STEPS
+        below = replace(with_inner_plans(step, cut_inner), input=below)
+        length += 1
+        if isinstance(step, _REDUCING):
+            wanted = _STAGE_STEPS
+        elif _lists_paths(step):
+            wanted = max(_STAGE_STEPS, length + _STEPS_AFTER_PATHS)
+    return p.Stages((*stages, below), rows=top.rows) if stages else below
 
 
-def _size(plan: Plan) -> tuple[int, int]:
+def _lists_paths(step: p.Plan) -> bool:
+    inner = [node for plan in inner_plans(step) for node in walk(plan)]
+    return any(isinstance(node, _PATHS) for node in (step, *inner))
+
+
+def _size(plan: p.Plan) -> tuple[int, int]:
     """The number of steps in a plan, and its depth."""
     steps = deepest = 0
     stack = [(plan, 1)]
     while stack:
         node, depth = stack.pop()
         steps, deepest = steps + 1, max(deepest, depth)
-        stack.extend((child, depth + 1) for child in children(node))
+        stack.extend((child, depth + 1) for child in p.children(node))
     return steps, deepest

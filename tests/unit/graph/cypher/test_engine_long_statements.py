@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import itertools
 from typing import Any
 
 import pytest
 
 from rayft.bolt.packer import pack
+from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.limits import PLAN_STEPS_MAX
 from tests.unit.graph.engine_support import Graph
@@ -100,3 +102,31 @@ def test_the_plan_can_be_sent_and_has_every_clause(mode: str, nodes: int) -> Non
 def test_a_plan_with_too_many_steps_is_refused() -> None:
     with pytest.raises(LimitError, match="Split"):
         Graph().run("WITH 1 AS x " * PLAN_STEPS_MAX + "RETURN x")
+
+
+@pytest.mark.parametrize(
+    ("question", "expected"),
+    [
+        ("MATCH ({id: 5})-[*]-(c) WITH DISTINCT c WHERE c.id > 2 RETURN count(*)", 7),
+        ("OPTIONAL MATCH p = ({id: 5})-[*]-() RETURN min(length(p))", 1),
+        ("MATCH p = ({id: 5})-[*]-({id: 2}) RETURN length(p) AS n ORDER BY n LIMIT 1", 1),
+        ("MATCH ({id: 5}) (()--())+ (c) MATCH (c)-[*]-(d) RETURN count(DISTINCT d)", 9),
+    ],
+)
+def test_a_stage_does_not_end_between_paths_and_what_spares_their_listing(question, expected):
+    graph = Graph(
+        "UNWIND range(1, 9) AS i CREATE (:E {id: i})",
+        "MATCH (a:E), (b:E) WHERE a.id < b.id CREATE (a)-[:R]->(b)",
+    )
+    checks = itertools.count()
+    graph.limits = QueryLimits(cancelled=lambda: next(checks) > 3_000)
+    for clauses in range(125, 129):  # the fourth stage would end after 128 steps
+        text = f"{_repeated('UNWIND $one AS x#', clauses)} {question}"
+        assert graph.value(text, one=[1]) == expected
+
+
+def test_stages_stay_short_if_long_ones_would_make_the_plan_too_deep():
+    text = "RETURN 1 AS x"
+    for _ in range(6):
+        text = f"CALL () {{ {text} }} {_repeated('OPTIONAL MATCH (n#)-[*]->()', 60)} RETURN x"
+    assert Graph().value(text) == 1
