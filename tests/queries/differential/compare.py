@@ -7,7 +7,7 @@ write the two graphs must be alike, and its write set must give what its executi
 from __future__ import annotations
 
 import traceback
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
@@ -33,6 +33,7 @@ from rayft.graph.values import Node, Path, Relationship
 from tests.queries.differential.divided import PARALLEL, ShuffledWorkers
 from tests.queries.differential.ordered import SORTED
 from tests.queries.drawn.settings import applied
+from tests.unit.graph.engine_support import all_ids
 
 _NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 _INDEXES = (
@@ -203,7 +204,25 @@ def compare(script, seed, settings, only=None):
                 elif not statement.is_kept:
                     kinds["with rows" if found else "empty"] += 1
         assert digest(read_snapshot(write_snapshot(database.root))) == digest(database.root)
+        _check_scans(database.root)
     return kinds
+
+
+def _check_scans(root):
+    """A seed draws one size of pages, but a scan must give the same ids with every size."""
+    nodes = root.nodes(all_ids(root.scan_nodes))
+    relationships = root.relationships(all_ids(root.scan_relationships))
+    assert (len(nodes), len(relationships)) == (root.node_count, root.relationship_count)
+    members = defaultdict(list)
+    for node in nodes:
+        for label in (None, *node.labels):
+            members[root.scan_nodes, label].append(node.id)
+    for relationship in relationships:
+        for name in (None, relationship.type):
+            members[root.scan_relationships, name].append(relationship.id)
+    for (scan, name), ids in members.items():
+        for limit in range(1, len(ids) + 1):
+            assert all_ids(scan, name, limit).tolist() == ids, f"{name} in pages of {limit}"
 
 
 def _plain(value, statement):

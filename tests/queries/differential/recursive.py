@@ -167,6 +167,11 @@ BY_LENGTH = [
     f"{PAIRS} WHERE a.id = $a MATCH p = (a)<-[:R*0..]-(m), q = (b)<-[:R*]-(m) WHERE m.w > 0"
     " RETURN length(p) + length(q) AS n, m.id AS i, b.id AS j ORDER BY n, i, j LIMIT $k",
 ]
+EXTREMES = [
+    f"MATCH {start} MATCH PATTERN RETURN {keys}, min(FOLD) AS x, max(FOLD) AS y"
+    for start in ("(a:N {id: $a})", "(b:N {id: $b})", "(a:N)")
+    for keys in ("a.id", "b.id")
+]
 FORMS = [
     *BY_LENGTH,
     *[f"{ENDS} MATCH p = ALL SHORTEST (a)STEP(b) ENDING"] * 2,
@@ -198,11 +203,7 @@ FORMS = [
     f"{ROUTE} RETURN min({COST}) AS v",
     "MATCH (b:N {id: $b}) MATCH PATTERN RETURN a.id, AGGREGATE AS x",
     "MATCH (a:N {id: $a}) MATCH PATTERN UNWIND nodes(p) AS n RETURN n.id, count(*) AS x",
-    *[
-        f"MATCH {start} MATCH PATTERN RETURN {keys}, min(FOLD) AS x, max(FOLD) AS y"
-        for start in ("(a:N {id: $a})", "(b:N {id: $b})", "(a:N)")
-        for keys in ("a.id", "b.id")
-    ],
+    *EXTREMES,
     f"{ROUTE} RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE CONDITION RETURN {COST} AS v ORDER BY v LIMIT $k",
     f"MATCH (a:N {{id: $a}}) MATCH PATTERN WHERE {COST} < 3 ENDING",
@@ -241,7 +242,7 @@ def drawn_graph(rng, count):
         yield Statement(text, {"nodes": nodes, "links": links}, is_kept=True)
 
 
-def drawn_question(rng, count, folds, keys):
+def drawn_question(rng, count, folds, keys, forms=FORMS):
     low, high = rng.choice(HOPS)
     left, right = rng.choice([*[("-", "->")] * 5, ("<-", "-"), ("-", "-")])
     types = ":R" if left == right else rng.choice([":R", ":R", ""])
@@ -262,7 +263,7 @@ def drawn_question(rng, count, folds, keys):
         "FOLD": rng.choices(folds, k=2),
         "KEY": [rng.choice(keys)],
     }
-    text = rng.choice(FORMS)
+    text = rng.choice(forms)
     for word, options in choices.items():
         while word in text:
             text = text.replace(word, rng.choice(options), 1)
@@ -288,7 +289,8 @@ def recursive(rng):
     )
     if rng.random() < 0.4:  # only floats that must be right to the last digit
         folds = [fold for fold in FOLDS if "KEY" in fold]
-        questions = (drawn_question(rng, count, folds, ["real", "chance"]) for _ in repeat(None))
+        keys, forms = ["real", "chance"], FORMS + EXTREMES * 4  # these show the most values
+        questions = (drawn_question(rng, count, folds, keys, forms) for _ in repeat(None))
         questions = (each for each in questions if "reduce" in each[0] and not _is_rounded(each[0]))
     for text, parameters in islice(questions, 30):
         yield Statement(

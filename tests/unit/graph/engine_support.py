@@ -108,11 +108,11 @@ class Graph:
         return digest(self.root)
 
 
-def all_ids(scan):
+def all_ids(scan, name=None, limit=1 << 30):
     """A page may end before its limit, so follow the scan to its end."""
-    ids, start = scan(None, 0, 1 << 30)
+    ids, start = scan(name, 0, limit)
     while start is not None:
-        page, start = scan(None, start, 1 << 30)
+        page, start = scan(name, start, limit)
         ids = np.concatenate([ids, page])
     return ids
 
