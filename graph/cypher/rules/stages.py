@@ -1,6 +1,6 @@
 """Cuts a plan into consecutive stages if it is too deep for the interpreter's stack.
 
-This example has two steps per stage. Real stages have 32.
+This example has two steps per stage. Real stages have 32 to 64.
 
 ``UNWIND $x AS a UNWIND a AS b UNWIND b AS c RETURN c``::
 
@@ -19,8 +19,8 @@ The rows between two stages are held in memory. A clause that writes holds its i
 read loses its early stop at LIMIT there. So a plan of ordinary depth is never cut.
 
 A variable-length pattern can have exponentially many paths, and later rules avoid listing them only
-if they see the DISTINCT, aggregation or LIMIT that follows. So a stage goes on up to that step, if
-it is near.
+if they see the DISTINCT, aggregation or LIMIT that follows. So a stage goes on up to that step,
+within the limits below.
 """
 
 from __future__ import annotations
@@ -43,9 +43,14 @@ __all__ = ["in_stages"]
 
 _UNCUT_DEPTH_MAX = 120  # drawn: 0..16
 _STAGE_STEPS = 32  # drawn: 3..8
-# How far a stage goes on after a step that lists paths, and how long it may become in this way.
+# A stage goes on for this many steps after one that lists paths, unless a step reduces them.
 _STEPS_AFTER_PATHS = 16
+# It also goes on if a LIMIT follows within this many steps.
+_STEPS_BEFORE_LIMIT = 8
+# It always ends after this many steps.
 _LONG_STAGE_STEPS = 64
+# The stages of nested subqueries add up on the stack, so a deeper plan gets only short ones.
+_LONG_STAGES_DEPTH_MAX = 120
 _PATHS = (p.Repeat, p.SelectPaths, p.ShortestPath, p.VariableExpand)
 _REDUCING = (p.Aggregation, p.Distinct, p.Limit)
 _SYNTAX_ERROR = "Neo.ClientError.Statement.SyntaxError"
@@ -66,16 +71,16 @@ def in_stages(plan: p.Plan) -> p.Plan:
         )
     if depth <= _UNCUT_DEPTH_MAX:
         return plan
-    # Longer stages make a plan deeper, so deeply nested subqueries may have to do without them.
-    for steps_max in (_LONG_STAGE_STEPS, _STAGE_STEPS):
-        staged = _cut(plan, steps_max)
-        if _size(staged)[1] <= PLAN_DEPTH_MAX:
-            return staged
-    raise LimitError(
-        f"The subqueries of the query are nested more than {PLAN_DEPTH_MAX} steps deep. Split"
-        " it into several.",
-        code=_SYNTAX_ERROR,
-    )
+    if _size(staged := _cut(plan, _LONG_STAGE_STEPS))[1] <= _LONG_STAGES_DEPTH_MAX:
+        return staged
+    plan = _cut(plan, _STAGE_STEPS)
+    if _size(plan)[1] > PLAN_DEPTH_MAX:
+        raise LimitError(
+            f"The subqueries of the query are nested more than {PLAN_DEPTH_MAX} steps deep. Split"
+            " it into several.",
+            code=_SYNTAX_ERROR,
+        )
+    return plan
 
 
 def _cut(top: p.Plan, steps_max: int) -> p.Plan:
@@ -84,8 +89,8 @@ def _cut(top: p.Plan, steps_max: int) -> p.Plan:
     cut_inner = partial(_cut, steps_max=steps_max)
     stages: list[p.Plan] = []
     below, length, wanted = with_children(first, cut_inner), 0, _STAGE_STEPS
-    for step in chain:
-        if length >= min(wanted, steps_max):
+    for at, step in enumerate(chain):
+        if length >= steps_max or (length >= wanted and not _awaits_limit(chain, at)):
             stages.append(below)
             below, length, wanted = p.PreviousStage(rows=below.rows), 0, _STAGE_STEPS
         below = replace(with_inner_plans(step, cut_inner), input=below)
@@ -95,6 +100,13 @@ def _cut(top: p.Plan, steps_max: int) -> p.Plan:
         elif _lists_paths(step):
             wanted = max(_STAGE_STEPS, length + _STEPS_AFTER_PATHS)
     return p.Stages((*stages, below), rows=top.rows) if stages else below
+
+
+def _awaits_limit(chain: list[p.Step], at: int) -> bool:
+    """Whether a cut before ``chain[at]`` would keep a nearby LIMIT from stopping earlier steps."""
+    if isinstance(chain[at - 1], p.Limit):
+        return False
+    return any(isinstance(step, p.Limit) for step in chain[at : at + _STEPS_BEFORE_LIMIT])
 
 
 def _lists_paths(step: p.Plan) -> bool:

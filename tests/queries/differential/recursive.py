@@ -289,7 +289,7 @@ def recursive(rng):
     )
     if rng.random() < 0.4:  # only floats that must be right to the last digit
         folds = [fold for fold in FOLDS if "KEY" in fold]
-        keys, forms = ["real", "chance"], FORMS + EXTREMES * 4  # these show the most values
+        keys, forms = ["real", "chance"], FORMS + EXTREMES * 4  # extremes show the most sums
         questions = (drawn_question(rng, count, folds, keys, forms) for _ in repeat(None))
         questions = (each for each in questions if "reduce" in each[0] and not _is_rounded(each[0]))
     for text, parameters in islice(questions, 30):

@@ -111,6 +111,7 @@ def test_a_plan_with_too_many_steps_is_refused() -> None:
         ("OPTIONAL MATCH p = ({id: 5})-[*]-() RETURN min(length(p))", 1),
         ("MATCH p = ({id: 5})-[*]-({id: 2}) RETURN length(p) AS n ORDER BY n LIMIT 1", 1),
         ("MATCH ({id: 5}) (()--())+ (c) MATCH (c)-[*]-(d) RETURN count(DISTINCT d)", 9),
+        ("MATCH p = ({id: 5})-[*]-() WITH DISTINCT p LIMIT 3 RETURN count(*)", 3),
     ],
 )
 def test_a_stage_does_not_end_between_paths_and_what_spares_their_listing(question, expected):
@@ -118,15 +119,15 @@ def test_a_stage_does_not_end_between_paths_and_what_spares_their_listing(questi
         "UNWIND range(1, 9) AS i CREATE (:E {id: i})",
         "MATCH (a:E), (b:E) WHERE a.id < b.id CREATE (a)-[:R]->(b)",
     )
-    checks = itertools.count()
-    graph.limits = QueryLimits(cancelled=lambda: next(checks) > 3_000)
     for clauses in range(125, 129):  # the fourth stage would end after 128 steps
+        checks = itertools.count()
+        graph.limits = QueryLimits(cancelled=lambda checks=checks: next(checks) > 400)
         text = f"{_repeated('UNWIND $one AS x#', clauses)} {question}"
         assert graph.value(text, one=[1]) == expected
 
 
 def test_stages_stay_short_if_long_ones_would_make_the_plan_too_deep():
     text = "RETURN 1 AS x"
-    for _ in range(6):
-        text = f"CALL () {{ {text} }} {_repeated('OPTIONAL MATCH (n#)-[*]->()', 60)} RETURN x"
-    assert Graph().value(text) == 1
+    for _ in range(5):
+        text = f"CALL () {{ {text} }} {_repeated('MATCH (n#)-[*]->(n§)', 55)} RETURN x"
+    assert Graph("CREATE (a)-[:R]->(a)").value(text) == 1

@@ -152,6 +152,7 @@ def test_a_single_entity_with_the_highest_id_so_far_may_fall_into_a_pack():
     packed = write(plain, "create_relationships", ids, "R", ids, ids, {}).fork()
     for of_nodes in (True, False):
         repacking.pack_chunks(packed, of_nodes, sorted(plain.alive.chunks))
+    assert late < min(packed.alive.packing.stop, packed.table.packing.stop)
     for root in (plain, packed):
         write(root, "create_node", late, ("A",), {"n": 1})
         write(root, "create_relationship", late, "R", late, ids.item(0), {"n": 2})
