@@ -37,10 +37,11 @@ _SKIPPING_IDS = ("aged", "cypher.codegen.policy")
 # The workload ``restricted`` also compares what Cypher leaves undefined, because that could reveal
 # hidden data. These settings would make the two users differ there.
 _CHOOSING_WHAT_IS_UNDEFINED = (
-    # Plans agree only while each sample is the whole graph.
+    # Plans and estimates agree only while each sample is the whole graph.
     "statistics",
     "restricted.estimates",
     "cypher.planner.samples",
+    "storage.index.sorted_entries._SAMPLE",
     # The order of rows follows the pages of a scan, and of a text index.
     "restricted.reads._PAGE",
     "storage.cells.properties._PAGE",
