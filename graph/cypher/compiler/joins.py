@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.properties import is_single, keeps_order, streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
@@ -13,6 +15,7 @@ from rayft.graph.cypher.operators import (
 )
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.memoize import MemoizeOperator, MemoShape
+from rayft.graph.cypher.plan.walk import steps_of
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
@@ -48,7 +51,12 @@ def _roll_up(compiler: Compiler, plan: p.RollUp, outer: Columns) -> tuple[Operat
 
 
 def _memoize(compiler: Compiler, plan: p.Memoize, outer: Columns) -> tuple[Operator, Columns]:
-    source, columns = compiler.compile(plan.input, outer)
+    first = steps_of(plan.inner)[0]
+    if isinstance(first, p.FallibleStep):
+        # Whether a failed lookup key matters may depend on columns that the inner plan lacks.
+        source, columns = guarded_input(compiler, replace(first, input=plan.input), outer)
+    else:
+        source, columns = compiler.compile(plan.input, outer)
     # Undefined keys are left out here. Compiling the inner plan raises the error for them.
     keys = {key: columns[key] for key in plan.keys if key in columns}
     inner, found = compiler.inner(plan.inner, keys, plan.row)

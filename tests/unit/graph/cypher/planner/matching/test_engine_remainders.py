@@ -12,6 +12,7 @@ from rayft.graph.engine import Engine
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.queries.differential.divided import ShuffledWorkers
+from tests.queries.drawn.settings import always_memoizing
 from tests.unit.graph.engine_support import Graph
 
 pytestmark = pytest.mark.drawn
@@ -93,6 +94,12 @@ def test_a_failed_step_matters_only_on_a_match(graph, match, result):
 def test_a_failed_key_matters_only_on_a_match(graph, match):
     rows = "MATCH (a:A) WITH a, CASE a.k WHEN 0 THEN 7 ELSE {id: a.id} END AS row SKIP 0"
     assert_only_a_match_fails(graph, f"{rows} MATCH {match} RETURN count(*)")
+
+
+def test_a_failed_key_of_a_cached_lookup_matters_only_on_a_match(graph):
+    with always_memoizing():
+        match = "(a)-->(b:B {id: row.id})-->(c {good: $good})"
+        test_a_failed_key_matters_only_on_a_match(graph, match)
 
 
 @pytest.mark.parametrize("test", ["assert(a.k = 1)", "1 / a.k + rand() > 0"])
