@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from itertools import islice
 from typing import Final
 
@@ -32,6 +32,8 @@ class Pasts:
     def __init__(self) -> None:
         self.shelf = Shelf()
         self.damaged: set[int] = set()  # the databases whose histories could not be loaded
+        # Those of them that lack writes which the restored checkpoint has. They are never loaded.
+        self.outdated: set[int] = set()
         self._by_number: dict[int, Past] = {}
         self._unsaved: dict[Past, None] = {}  # an ordered set
         # The LRU cache of rebuilt states, newest last. A value says whether the state was used
@@ -70,6 +72,7 @@ class Pasts:
         """Erase a database's history, if it has one."""
         if number in self.damaged:
             self.damaged.remove(number)
+            self.outdated.discard(number)
             for root in self.shelf.stored:
                 if root <= FIRST_NUMBER and database_of(root) == number:
                     self.shelf.remove(root)
@@ -158,10 +161,12 @@ class Pasts:
             past.save()
         self._unsaved.clear()
 
-    def restore(self, records: Iterable[DatabaseRecord]) -> None:
+    def restore(self, records: Iterable[DatabaseRecord], outdated: Collection[int] = ()) -> None:
         """Load these databases' histories, once the ``Shelf`` is restored from a checkpoint."""
-        found, self.damaged = {}, set()
-        for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
+        numbers = [record.number for record in records if record.past_seconds]
+        self.outdated = {number for number in numbers if number in outdated}
+        found, self.damaged = {}, set(self.outdated)
+        for past in (Past(number, self.shelf) for number in numbers if number not in outdated):
             try:
                 if past.load():
                     found[past.number] = past

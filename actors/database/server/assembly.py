@@ -277,6 +277,7 @@ class Assembly(Keeper):
                 meta, roots = self.snapshots.read(name, graphs=self.replica.loads_graphs)
                 self.may_lack_blocks = meta.log_format >= formats.REPAIR
                 self.replica.restore(meta, roots)
+                self._correct_pasts()
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
             except DamageError as error:  # the damage is in the uploaded blocks of a restore
                 refusal = DirectoryRefused(f"{error.message}. {DAMAGED}")
@@ -289,6 +290,20 @@ class Assembly(Keeper):
         self.replica.applied_index = self.case.base_index
         self.replica.applied_term = self.case.base_term
         return SnapshotMark(self.case.base_index, self.case.base_term), self.case.membership()
+
+    def _correct_pasts(self) -> None:
+        """Correct damaged time-travel histories by parity, and load them again.
+
+        This cannot wait for the ``Repairer``: a single server goes on applying writes to such a
+        database, and its history would miss them.
+        """
+        pasts, blocks, tried = self.replica.pasts, self.snapshots.blocks, set[bytes]()
+        while pasts.damaged and (names := blocks.damage.missing.keys() - tried):
+            for reason in {blocks.damage.missing[name] for name in names}:
+                log.critical("a block is damaged", reason=reason)
+            tried |= names
+            blocks.correct(names)
+            pasts.restore(self.replica.databases.directory, pasts.outdated)
 
     def _enter_quarantine(self, meta: SnapshotMeta, error: DirectoryRefused) -> None:
         """Put this server in quarantine, because the body of its newest snapshot is damaged.

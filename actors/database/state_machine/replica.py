@@ -780,6 +780,8 @@ class Replica:
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
         if self.databases.suspended:
             first["suspended"] = sorted(self.databases.suspended)
+        if outdated := self.pasts.outdated | (self.pasts.damaged & self._written_at.keys()):
+            first["outdated_pasts"] = sorted(outdated)
         # Copy the keys, because a reading thread may open a graph meanwhile.
         if backlogged := list(self.databases.backlogged):
             first["backlogged"] = sorted(one.record.number for one in backlogged)
@@ -805,7 +807,8 @@ class Replica:
                 FIRST, uuid=meta.database, language=meta.language, capture=root.changes.mode
             )
             self.databases.restore(DatabaseDirectory((first,)), {0: root})
-        self.pasts.restore(self.databases.directory)
+        outdated = meta.databases[0].get("outdated_pasts", ()) if meta.databases else ()
+        self.pasts.restore(self.databases.directory, outdated)
         self._fragments.clear()
         self.staged.clear()
         self.restore_parts.restore(roots)

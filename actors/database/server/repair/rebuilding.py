@@ -47,7 +47,8 @@ class SideReplica(Replica):
         others = [record.number for record in directory if record.number not in numbers]
         suspended = {*others, *graphs.checkpoint.catalog.suspended}
         self.databases.restore(directory, graphs, first["ids"], suspended)
-        self.pasts.restore(record for record in directory if record.number not in suspended)
+        records = [record for record in directory if record.number not in suspended]
+        self.pasts.restore(records, first.get("outdated_pasts", ()))
         self.databases.suspend_without_past()
         self.restore_parts.restore(graphs)
         self.arrivals.restore(graphs)

@@ -233,7 +233,7 @@ class Repairer:
             log.info("good copies of damaged blocks were found", blocks=count)
         yield from self._find_owners()
         self._suspend_unsavable()
-        yield from self._replay(self._damaged() - self._owners)
+        yield from self._replay((self._damaged() | self._databases.pasts.damaged) - self._owners)
         if set(self._damage.missing) - names:
             return  # more damage was found, so start over at once with the cheapest repair
         self._replayed = set(self._databases.suspended)
@@ -357,7 +357,14 @@ class Repairer:
         return ", ".join(names[:_NAMED_MAX]) + more
 
     def _report(self) -> None:
-        machine, damaged, texts = self._machine, self._damaged(), []
+        without_past = self._databases.pasts.damaged
+        machine, damaged, texts = self._machine, self._damaged() - without_past, []
+        if without_past:
+            texts.append(
+                f" in the past of {self._named(without_past)}, which is no longer recorded. To "
+                "begin a new past, run ALTER DATABASE with REMOVE OPTION pastRetention, and then "
+                "set that option again"
+            )
         if lost := damaged & self._lost:
             away = set(self._members()) - set(self._connected())
             first = f"Start server {min(away)}, which may have one. Otherwise: " if away else ""

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster, Server
 
+from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases.changes import (
     AlterDatabase,
     CreateBranch,
@@ -149,6 +150,95 @@ def test_a_block_that_no_other_server_has_is_restored_by_parity(part: str, size:
         scrub(server.start())
     cluster.await_repair()
     assert all(digests(server) == expected for server in cluster.all)
+
+
+def with_past(size):
+    """A cluster whose database "one" has a past in its checkpoint, and bookmarks of that past."""
+    cluster = Cluster(size)
+    cluster.change(AlterDatabase("one", past_seconds=3600))
+    bookmarks = [add_event(cluster), add_event(cluster)]
+    cluster.pass_time(0.2)
+    cluster.checkpoint(*cluster.all)
+    return cluster, bookmarks
+
+
+def add_event(cluster):
+    reply = cluster.write("CREATE (:Event)", database="one")
+    assert reply.status is Status.DONE, reply.body
+    return bookmark_of(reply.index)
+
+
+def events_at(cluster, bookmark):
+    return cluster.write("MATCH (e:Event) RETURN count(e)", database=f"one@{bookmark}")
+
+
+def journal_place(server):
+    read = server.assembly.snapshots.blocks.base.read_at
+    present = places_of(server, "one", whole=False)
+    return next(p for p in places_of(server, "one") if p not in present and b"Event" in read(p))
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_a_past_that_is_damaged_at_the_start_is_restored_by_parity(size):
+    cluster, bookmarks = with_past(size)
+    bookmarks.append(add_event(cluster))  # it is only in the log
+    for server in cluster.all:
+        server.die()
+        flip(server, journal_place(server), Random(1), keeps_parity=True)
+    for server in cluster.all:
+        server.start()
+    cluster.await_repair()
+    bookmarks.append(add_event(cluster))
+    assert [values(events_at(cluster, each)) for each in bookmarks] == [[1], [2], [3], [4]]
+
+
+def without_past():
+    """A single server whose past has missed a write, its bookmark, and a way to mend the block."""
+    cluster, _ = with_past(1)
+    (server,) = cluster.all
+    server.die()
+    place = journal_place(server)
+    good = bytes(server.assembly.snapshots.blocks.base.read_at(place))
+    flip(server, place, Random(1))
+    server.start()
+    assert cluster.pass_time(30, lambda: "REMOVE OPTION" in server.machine.health)
+
+    def mend():
+        server.assembly.snapshots.blocks.offer(place[0], lambda: good)
+        assert cluster.pass_time(20, lambda: not damaged_places(server))
+
+    return cluster, add_event(cluster), mend
+
+
+def test_a_past_that_is_mended_before_a_checkpoint_gets_the_missed_writes():
+    cluster, missed, mend = without_past()
+    mend()
+    cluster.await_repair()
+    add_event(cluster)
+    assert values(events_at(cluster, missed)) == [3]
+
+
+@pytest.mark.parametrize("is_mended", [True, False])
+def test_a_past_that_lacks_writes_of_a_checkpoint_does_not_come_back(is_mended):
+    cluster, missed, mend = without_past()
+    (server,) = cluster.all
+    cluster.checkpoint(server)
+    if is_mended:
+        mend()
+    for _ in range(2):  # a checkpoint without new writes must remember it, too
+        server.die()
+        server.start()
+        cluster.pass_time(3)
+        cluster.checkpoint(server)
+    add_event(cluster)
+    assert b"PastUnavailable" in events_at(cluster, missed).head
+    assert "REMOVE OPTION" in server.machine.health and "backup" not in server.machine.health
+    for seconds in (0, 3600):
+        cluster.change(AlterDatabase("one", past_seconds=seconds))
+    bookmarks = [add_event(cluster), add_event(cluster)]
+    assert [values(events_at(cluster, each)) for each in bookmarks] == [[5], [6]]
+    cluster.checkpoint(server)
+    cluster.await_repair()
 
 
 def harm(server: Server, what: str) -> None:
