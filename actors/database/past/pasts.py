@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
@@ -32,8 +32,7 @@ class Pasts:
     def __init__(self) -> None:
         self.shelf = Shelf()
         self.damaged: set[int] = set()  # the databases whose histories could not be loaded
-        # Those of them that lack writes which the restored checkpoint has. They are never loaded.
-        self.outdated: set[int] = set()
+        self.lost: set[int] = set()  # the databases whose damaged histories were given up
         self._by_number: dict[int, Past] = {}
         self._unsaved: dict[Past, None] = {}  # an ordered set
         # The LRU cache of rebuilt states, newest last. A value says whether the state was used
@@ -70,9 +69,9 @@ class Pasts:
 
     def end(self, number: int) -> None:
         """Erase a database's history, if it has one."""
+        self.lost.discard(number)
         if number in self.damaged:
             self.damaged.remove(number)
-            self.outdated.discard(number)
             for root in self.shelf.stored:
                 if root <= FIRST_NUMBER and database_of(root) == number:
                     self.shelf.remove(root)
@@ -80,6 +79,15 @@ class Pasts:
             past.drop()
             self._unsaved.pop(past, None)
             self._built = {state: used for state, used in self._built.items() if state.past != past}
+
+    def give_up_damaged(self, written: Iterable[int]) -> None:
+        """Erase the damaged histories of the databases ``written``, before a checkpoint.
+
+        They have missed those writes, so they would give wrong states if their blocks came back.
+        """
+        for number in self.damaged.intersection(written):
+            self.end(number)
+            self.lost.add(number)
 
     def load(self, number: int, roots: Roots) -> Past | None:
         """Load a database's history from ``roots``, if it is there. Raises ``CorruptionError``."""
@@ -94,6 +102,7 @@ class Pasts:
     def take_over(self, number: int, others: Pasts) -> None:
         """Move a database's history here from ``others``, replacing the current one."""
         self.end(number)
+        self.lost |= others.lost & {number}
         if (past := others._by_number.pop(number, None)) is not None:
             past.move_to(self.shelf)
             self._by_number[number], self._unsaved[past] = past, None
@@ -129,7 +138,7 @@ class Pasts:
 
         Raises ``GraphError`` if the history is damaged or does not reach back that far.
         """
-        if record.number in self.damaged:
+        if record.number in self.damaged | self.lost:
             raise DamageError(f"the past of the database '{record.name}' is damaged")
         past = self.get(record.number)
         if past is None or index < past.oldest.log_index:
@@ -161,12 +170,10 @@ class Pasts:
             past.save()
         self._unsaved.clear()
 
-    def restore(self, records: Iterable[DatabaseRecord], outdated: Collection[int] = ()) -> None:
+    def restore(self, records: Iterable[DatabaseRecord], lost: Iterable[int] = ()) -> None:
         """Load these databases' histories, once the ``Shelf`` is restored from a checkpoint."""
-        numbers = [record.number for record in records if record.past_seconds]
-        self.outdated = {number for number in numbers if number in outdated}
-        found, self.damaged = {}, set(self.outdated)
-        for past in (Past(number, self.shelf) for number in numbers if number not in outdated):
+        found, self.damaged, self.lost = {}, set(), set(lost)
+        for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
             try:
                 if past.load():
                     found[past.number] = past

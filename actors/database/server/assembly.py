@@ -303,7 +303,7 @@ class Assembly(Keeper):
                 log.critical("a block is damaged", reason=reason)
             tried |= names
             blocks.correct(names)
-            pasts.restore(self.replica.databases.directory, pasts.outdated)
+            pasts.restore(self.replica.databases.directory, pasts.lost)
 
     def _enter_quarantine(self, meta: SnapshotMeta, error: DirectoryRefused) -> None:
         """Put this server in quarantine, because the body of its newest snapshot is damaged.

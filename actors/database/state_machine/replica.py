@@ -491,7 +491,7 @@ class Replica:
             self.users = moved_homes(self.users, self.databases.directory, change)
         self.databases.change(change, origin)
         for record in change.stored:
-            if bool(record.past_seconds) != (self.pasts.get(record.number) is not None):
+            if not record.past_seconds or self.pasts.get(record.number) is None:
                 self._begin_past(record.number)
 
     def _begin_past(self, number: int) -> None:
@@ -747,6 +747,7 @@ class Replica:
             return None
         if self.databases.suspended and self.format < formats.REPAIR:
             return None
+        self.pasts.give_up_damaged(self._written_at)
         self.pasts.save()
         default = self.databases.directory.default
         meta = SnapshotMeta(
@@ -780,8 +781,8 @@ class Replica:
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
         if self.databases.suspended:
             first["suspended"] = sorted(self.databases.suspended)
-        if outdated := self.pasts.outdated | (self.pasts.damaged & self._written_at.keys()):
-            first["outdated_pasts"] = sorted(outdated)
+        if self.pasts.lost:
+            first["lost_pasts"] = sorted(self.pasts.lost)
         # Copy the keys, because a reading thread may open a graph meanwhile.
         if backlogged := list(self.databases.backlogged):
             first["backlogged"] = sorted(one.record.number for one in backlogged)
@@ -807,8 +808,8 @@ class Replica:
                 FIRST, uuid=meta.database, language=meta.language, capture=root.changes.mode
             )
             self.databases.restore(DatabaseDirectory((first,)), {0: root})
-        outdated = meta.databases[0].get("outdated_pasts", ()) if meta.databases else ()
-        self.pasts.restore(self.databases.directory, outdated)
+        lost = meta.databases[0].get("lost_pasts", ()) if meta.databases else ()
+        self.pasts.restore(self.databases.directory, lost)
         self._fragments.clear()
         self.staged.clear()
         self.restore_parts.restore(roots)

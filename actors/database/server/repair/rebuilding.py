@@ -48,7 +48,7 @@ class SideReplica(Replica):
         suspended = {*others, *graphs.checkpoint.catalog.suspended}
         self.databases.restore(directory, graphs, first["ids"], suspended)
         records = [record for record in directory if record.number not in suspended]
-        self.pasts.restore(records, first.get("outdated_pasts", ()))
+        self.pasts.restore(records, first.get("lost_pasts", ()))
         self.databases.suspend_without_past()
         self.restore_parts.restore(graphs)
         self.arrivals.restore(graphs)

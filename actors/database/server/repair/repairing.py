@@ -357,9 +357,8 @@ class Repairer:
         return ", ".join(names[:_NAMED_MAX]) + more
 
     def _report(self) -> None:
-        without_past = self._databases.pasts.damaged
-        machine, damaged, texts = self._machine, self._damaged() - without_past, []
-        if without_past:
+        machine, damaged, texts = self._machine, self._damaged(), []
+        if without_past := self._databases.pasts.damaged | self._databases.pasts.lost:
             texts.append(
                 f" in the past of {self._named(without_past)}, which is no longer recorded. To "
                 "begin a new past, run ALTER DATABASE with REMOVE OPTION pastRetention, and then "

@@ -218,13 +218,11 @@ def test_a_past_that_is_mended_before_a_checkpoint_gets_the_missed_writes():
     assert values(events_at(cluster, missed)) == [3]
 
 
-@pytest.mark.parametrize("is_mended", [True, False])
-def test_a_past_that_lacks_writes_of_a_checkpoint_does_not_come_back(is_mended):
+def test_a_past_that_lacks_writes_of_a_checkpoint_does_not_come_back():
     cluster, missed, mend = without_past()
     (server,) = cluster.all
     cluster.checkpoint(server)
-    if is_mended:
-        mend()
+    mend()
     for _ in range(2):  # a checkpoint without new writes must remember it, too
         server.die()
         server.start()
@@ -239,6 +237,19 @@ def test_a_past_that_lacks_writes_of_a_checkpoint_does_not_come_back(is_mended):
     assert [values(events_at(cluster, each)) for each in bookmarks] == [[5], [6]]
     cluster.checkpoint(server)
     cluster.await_repair()
+
+
+def test_a_lost_past_does_not_hinder_the_repair_of_the_present():
+    cluster, _, _ = without_past()
+    (server,) = cluster.all
+    cluster.checkpoint(server)
+    add_event(cluster)
+    expected = digests(server)
+    server.die()
+    flip(server, places_of(server, "one")[0], Random(1), keeps_parity=True)
+    server.start()
+    cluster.pass_time(5)
+    assert digests(server) == expected and "REMOVE OPTION" in server.machine.health
 
 
 def harm(server: Server, what: str) -> None:
