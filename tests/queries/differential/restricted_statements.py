@@ -80,7 +80,8 @@ _TEXTS: dict[str, tuple[str, ...]] = {
         "SHOW INDEX INFO",
         "SHOW INDEXES",
         "SHOW CONSTRAINTS",
-        "EXPLAIN MATCH (a<L>)<step>(b<L>) WHERE a.<k> = <n> RETURN b",
+        # Not the key of a text index: an administrator plans with an upper bound of its size.
+        "EXPLAIN MATCH (a<L>)<step>(b<L>) WHERE a.k = <n> RETURN b",
         "PROFILE MATCH (a<L>)<step>(b<L>) WHERE a.<k> > <n> RETURN b",
     ),
     "write": (
