@@ -112,6 +112,7 @@ def test_parts_are_set_and_removed(graph: Graph, change: str, expected: dict[str
     assert digest(graph.replayed()) == graph.digest()
 
 
+@pytest.mark.undrawn
 def test_a_small_change_of_a_part_is_generated() -> None:
     graph = Graph("CREATE (:N)-[:R]->()")
     graph.engine, graph.limits = _ENGINES["generated"], QueryLimits(nested_properties=True)
