@@ -20,21 +20,14 @@ sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from neo4j.time import Date, DateTime
 
-from rayft.bolt import (
-    PROTOCOLS,
-    Dialect,
-    HandshakeReply,
-    ServerConnection,
-    Success,
-    decode_parameters,
-    decode_records,
-    encode_records,
-)
+from rayft.bolt.connection import ServerConnection
 from rayft.bolt.framing import frame
 from rayft.bolt.limits import AUTHENTICATED
-from rayft.bolt.messages import decode_request
+from rayft.bolt.messages import HandshakeReply, Success, decode_request
 from rayft.bolt.packer import pack
 from rayft.bolt.packstream import skip, unpack
+from rayft.bolt.records import decode_parameters, decode_records, encode_records
+from rayft.bolt.versions import PROTOCOLS, Dialect
 from rayft.graph.values import Node
 
 ROWS = 1000

@@ -11,10 +11,11 @@ from hypothesis import strategies as st
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.bolt import PROTOCOLS, Dialect, ServerConnection
+from rayft.bolt.connection import ServerConnection
 from rayft.bolt.framing import frame
 from rayft.bolt.messages import HandshakeReply, RequestTag, Success
 from rayft.bolt.packer import list_header, pack
+from rayft.bolt.versions import PROTOCOLS, Dialect
 from rayft.graph.values import Node, Path, Relationship
 
 # One of each shape of structures.

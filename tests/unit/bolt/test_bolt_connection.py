@@ -28,15 +28,18 @@ from bolt_values import (
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rayft.bolt import (
+from rayft.bolt import messages
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.errors import EncodingError, LocalProtocolError, RemoteProtocolError
+from rayft.bolt.framing import frame
+from rayft.bolt.limits import AUTHENTICATED, STREAMS_MAX, UNAUTHENTICATED
+from rayft.bolt.messages import (
     NEED_DATA,
     PAUSED,
     Begin,
     Commit,
     ConnectionClosed,
-    Dialect,
     Discard,
-    EncodingError,
     Failure,
     Goodbye,
     Handshake,
@@ -45,26 +48,20 @@ from rayft.bolt import (
     Ignored,
     IgnoredRequest,
     InvalidRequest,
-    LocalProtocolError,
     Logon,
     Pull,
-    RemoteProtocolError,
     Request,
+    RequestTag,
     Reset,
     Rollback,
     Route,
     Run,
-    ServerConnection,
-    States,
     Success,
-    decode_messages,
-    messages,
 )
-from rayft.bolt.framing import frame
-from rayft.bolt.limits import AUTHENTICATED, STREAMS_MAX, UNAUTHENTICATED
-from rayft.bolt.messages import RequestTag
 from rayft.bolt.packer import pack
-from rayft.bolt.versions import PROTOCOLS
+from rayft.bolt.records import decode_messages
+from rayft.bolt.states import States
+from rayft.bolt.versions import PROTOCOLS, Dialect
 
 S = States
 INVALID, FORMAT = "Neo.ClientError.Request.Invalid", "Neo.ClientError.Request.InvalidFormat"

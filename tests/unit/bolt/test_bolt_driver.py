@@ -23,9 +23,10 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from neo4j.vector import Vector
 
-from rayft.bolt import (
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.errors import RemoteProtocolError
+from rayft.bolt.messages import (
     NEED_DATA,
-    PREFERENCE,
     Begin,
     ConnectionClosed,
     Discard,
@@ -38,16 +39,14 @@ from rayft.bolt import (
     IgnoredRequest,
     Logon,
     Pull,
-    RemoteProtocolError,
     Reset,
     Response,
     Route,
     Run,
-    ServerConnection,
     Success,
-    decode_parameters,
-    encode_records,
 )
+from rayft.bolt.records import decode_parameters, encode_records
+from rayft.bolt.versions import PREFERENCE
 from rayft.graph.values import Node, Path, Relationship
 
 ADA = Node(1, ("Person",), {"name": "Ada"})

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rayft.bolt import PREFERENCE, PROTOCOLS, RemoteProtocolError, encode_records
+from rayft.bolt.errors import RemoteProtocolError
 from rayft.bolt.framing import CHUNK_BYTES_MAX, Deframer, frame, framed_pieces
 from rayft.bolt.handshake import (
     MAGIC,
@@ -20,6 +20,8 @@ from rayft.bolt.handshake import (
     read_choice,
 )
 from rayft.bolt.packer import pack
+from rayft.bolt.records import encode_records
+from rayft.bolt.versions import PREFERENCE, PROTOCOLS
 
 MESSAGE_16 = bytes(range(16))
 

@@ -29,17 +29,13 @@ from neo4j._codec.packstream.v1 import Unpacker as DriverUnpacker
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.bolt import (
-    Dialect,
-    EncodingError,
-    Failure,
-    Ignored,
-    LocalProtocolError,
-    PackStreamError,
-    ParameterError,
-    Record,
-    Structure,
-    Success,
+from rayft.bolt.errors import EncodingError, LocalProtocolError, PackStreamError, ParameterError
+from rayft.bolt.framing import frame
+from rayft.bolt.hydration import packer_for
+from rayft.bolt.messages import Failure, Ignored, Record, Success
+from rayft.bolt.packer import pack
+from rayft.bolt.packstream import Structure, unpack
+from rayft.bolt.records import (
     decode_messages,
     decode_parameters,
     decode_records,
@@ -47,10 +43,7 @@ from rayft.bolt import (
     encode_records,
     unpack_message,
 )
-from rayft.bolt.framing import frame
-from rayft.bolt.hydration import packer_for
-from rayft.bolt.packer import pack
-from rayft.bolt.packstream import unpack
+from rayft.bolt.versions import Dialect
 from rayft.graph.values import Node, Path, Relationship
 
 LEGACY = DIALECTS[1]

@@ -6,12 +6,13 @@ from typing import Any
 
 import pytest
 
-from rayft.bolt import PROTOCOLS, PackStreamError, ParameterError, decode_parameters, encode_records
+from rayft.bolt.errors import PackStreamError, ParameterError
 from rayft.bolt.framing import Deframer
 from rayft.bolt.hydration import unreadable
 from rayft.bolt.packer import pack
 from rayft.bolt.packstream import Structure, skip, unpack
-from rayft.bolt.records import decode_records
+from rayft.bolt.records import decode_parameters, decode_records, encode_records
+from rayft.bolt.versions import PROTOCOLS
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.number_vectors import COORDINATE_TYPES, DIMENSIONS_MAX
 

@@ -16,7 +16,7 @@ from bolt_values import (
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from rayft.bolt import EncodingError
+from rayft.bolt.errors import EncodingError
 from rayft.bolt.hydration import packer_for
 from rayft.bolt.limits import PACK_DEPTH_MAX
 from rayft.bolt.packer import Packer, list_header

@@ -17,11 +17,11 @@ from neo4j._codec.packstream.v1 import PackableBuffer, UnpackableBuffer
 from neo4j._codec.packstream.v1 import Packer as DriverPacker
 from neo4j._codec.packstream.v1 import Unpacker as DriverUnpacker
 
-from rayft.bolt import EncodingError, Limits, PackStreamError, Structure
 from rayft.bolt import packer as packer_module
-from rayft.bolt.limits import AUTHENTICATED, PACK_DEPTH_MAX, RESULTS
+from rayft.bolt.errors import EncodingError, PackStreamError
+from rayft.bolt.limits import AUTHENTICATED, PACK_DEPTH_MAX, RESULTS, Limits
 from rayft.bolt.packer import Packer, pack
-from rayft.bolt.packstream import skip, unpack, unpack_message, unpack_run
+from rayft.bolt.packstream import Structure, skip, unpack, unpack_message, unpack_run
 
 # https://neo4j.com/docs/bolt/current/packstream/, section by section.
 SPECIFICATION = [

@@ -21,23 +21,21 @@ from bolt_values import (
     run,
 )
 
-from rayft.bolt import (
-    PROTOCOLS,
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.errors import RemoteProtocolError, UnknownRequestError
+from rayft.bolt.messages import (
     ConnectionClosed,
     Failure,
     Goodbye,
     Ignored,
     IgnoredRequest,
     InvalidRequest,
-    RemoteProtocolError,
-    ServerConnection,
-    States,
+    RequestTag,
     Success,
-    decode_messages,
 )
-from rayft.bolt.errors import UnknownRequestError
-from rayft.bolt.messages import RequestTag
-from rayft.bolt.states import IGNORING, INTERRUPTIBLE, ROWS_BY_TAG, initial
+from rayft.bolt.records import decode_messages
+from rayft.bolt.states import IGNORING, INTERRUPTIBLE, ROWS_BY_TAG, States, initial
+from rayft.bolt.versions import PROTOCOLS
 
 S, R = States, RequestTag
 BYTES = {

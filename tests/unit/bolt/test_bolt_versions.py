@@ -7,25 +7,24 @@ from typing import Any
 import pytest
 from bolt_values import HELLO, LOGON, answer, connected, message, opening, pull, ready, run
 
-from rayft.bolt import (
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.errors import RemoteProtocolError
+from rayft.bolt.framing import Deframer
+from rayft.bolt.handshake import encode_manifest
+from rayft.bolt.messages import (
     NEED_DATA,
     PAUSED,
-    PREFERENCE,
-    PROTOCOLS,
     Failure,
     Handshake,
     HandshakeReply,
     Hello,
-    RemoteProtocolError,
-    ServerConnection,
-    States,
+    RequestTag,
     Success,
 )
-from rayft.bolt.framing import Deframer
-from rayft.bolt.handshake import encode_manifest
-from rayft.bolt.messages import RequestTag
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, chosen, ending, wanted
 from rayft.bolt.packstream import Structure, unpack
+from rayft.bolt.states import States
+from rayft.bolt.versions import PREFERENCE, PROTOCOLS
 from rayft.graph.notifications import Notification, Position
 
 WANTS_MANIFEST = b"\x60\x60\xb0\x17" + bytes.fromhex("000001FF 00080805 00020404 00000003")

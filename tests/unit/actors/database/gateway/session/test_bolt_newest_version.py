@@ -11,7 +11,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.vector import Vector
 
-from rayft.bolt import PREFERENCE
+from rayft.bolt.versions import PREFERENCE
 
 QUERY = "MATCH (a:Document), (b:Dokument) RETURN a"
 OFF, WARNING = neo4j.NotificationMinimumSeverity.OFF, neo4j.NotificationMinimumSeverity.WARNING

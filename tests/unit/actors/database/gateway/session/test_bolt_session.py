@@ -11,7 +11,9 @@ from router_fakes import Servers, run
 
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Begin, Cancel, Outcome, Pull, Request
-from rayft.bolt import PROTOCOLS, Failure, Ignored, Success, decode_messages
+from rayft.bolt.messages import Failure, Ignored, Success
+from rayft.bolt.records import decode_messages
+from rayft.bolt.versions import PROTOCOLS
 from tests.support.make_request import Autocommit
 
 DIALECT = PROTOCOLS[5, 4].dialect
