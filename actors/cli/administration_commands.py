@@ -475,13 +475,12 @@ def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[StatementSender]
             statement: ServerAction | str, *, group: int | None = group or None
         ) -> list[list[Any]]:
             with driver.session(database=None if group is None else system_of(group)) as session:
-                text = str(statement)
                 try:
-                    return [record.values() for record in session.run(text)]
+                    return [record.values() for record in session.run(str(statement))]
                 except Neo4jError as error:
                     if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
                         raise CommandOutcomeUnknown(f"{error.message}") from None
-                    if error.code == codes.STATEMENT_SYNTAX_ERROR and _is_valid(text):
+                    if error.code == codes.STATEMENT_SYNTAX_ERROR and _is_valid(statement):
                         raise Failed(OLDER) from error
                     unavailable = error.code == codes.DATABASE_UNAVAILABLE
                     raise (NotNow if unavailable else Failed)(f"{error.message}") from error
@@ -494,10 +493,12 @@ def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[StatementSender]
         yield ask
 
 
-def _is_valid(text: str) -> bool:
-    """Whether this release's parser accepts a statement."""
+def _is_valid(statement: ServerAction | str) -> bool:
+    """Whether this release accepts a statement. Only a ``ServerAction`` has a user's input."""
+    if isinstance(statement, str):
+        return True
     try:
-        parse_server_action(text)
+        parse_server_action(str(statement))
     except CypherSyntaxError:
         return False
     return True

@@ -56,6 +56,12 @@ def test_a_server_of_an_older_version_cannot_read_the_statement(
         assert "runs an older version" in capsys.readouterr().err
 
 
+def test_the_status_does_not_load_the_parser_for_a_refused_probe(monkeypatch) -> None:
+    monkeypatch.delattr(administration_commands, "parse_server_action")
+    with BoltCluster(1) as cluster:
+        assert administration_commands.status(["--address", cluster.address()]) == 0
+
+
 @pytest.mark.parametrize("amid_a_read", [False, True])
 def test_ctrl_c_ends_a_command_without_a_traceback(
     capsys: pytest.CaptureFixture[str], amid_a_read: bool
