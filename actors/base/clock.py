@@ -12,10 +12,18 @@ import time
 from collections.abc import Callable
 from functools import partial
 
-__all__ = ["server_clock"]
+__all__ = ["next_round", "server_clock"]
 
 server_clock: Callable[[], float]
 if sys.platform == "linux":
     server_clock = partial(time.clock_gettime, time.CLOCK_BOOTTIME)
 else:  # on macOS this clock counts sleep, unlike the one that time.monotonic reads
     server_clock = partial(time.clock_gettime, time.CLOCK_MONOTONIC)
+
+
+def next_round(after: float, period: float) -> float:
+    """The first multiple of ``period`` that is later than ``after``.
+
+    Timers that are set so fire together in all processes of a host, and share their wake-ups.
+    """
+    return (after // period + 1) * period

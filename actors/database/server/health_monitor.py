@@ -14,6 +14,7 @@ from math import inf, isclose
 
 from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import parse_address
+from rayft.actors.base.clock import next_round
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote, is_obstacle
@@ -185,7 +186,9 @@ class HealthMonitor:
             self._first_distance_ms, self._leaving_since_ms = self._latest_distance_ms(), inf
         elif now_ms < self.due_ms:
             return
-        self.due_ms = now_ms + max(int(self._thresholds.look_ms), 1)
+        look_ms = max(int(self._thresholds.look_ms), 1)
+        # Probes need time for their replies, so a late look is not followed by another at once.
+        self.due_ms = int(next_round(now_ms + look_ms // 2, look_ms))
         status = core.status()
         self._probe(now_ms, met)
         figures, waits_ms = self._figures(now_ms), self._waits_ms(status, now_ms)

@@ -27,6 +27,7 @@ from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before 
 
 # isort: split
 from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.base.clock import next_round, server_clock
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
 from rayft.actors.base.logs import configure_logs, event_file, log
@@ -81,6 +82,7 @@ EXIT_STATUS_FAILURE = 70  # sysexits.h: internal software error
 EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
 HANDOVER_POLL_SECONDS = 0.005
 HANDOVER_TRIES = 4
+SWEEP_SECONDS = 0.5
 # The timeout of the snapshot at shutdown. The supervisor waits somewhat longer (``supervisor.py``).
 LAST_SNAPSHOT_SECONDS_MAX = 20.0
 
@@ -419,7 +421,7 @@ class ServerProcess:
     # ----------------------------------------------------------------- threads
 
     def _housekeeping(self) -> None:
-        while not self._stopping.wait(0.5):
+        while not self._stopping.wait(_seconds_to_sweep()):
             self._assembly.sweep()
             self._channels.sweep()
             if not self._settings.group:
@@ -492,6 +494,11 @@ class ServerProcess:
             self._assembly.fleet,
             self._assembly.health.storage_items(),
         )
+
+
+def _seconds_to_sweep() -> float:
+    now = server_clock()
+    return next_round(now + SWEEP_SECONDS / 2, SWEEP_SECONDS) - now
 
 
 def _left_text(server_id: int) -> str:

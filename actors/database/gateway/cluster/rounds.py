@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
+from rayft.actors.base.clock import next_round
+
 __all__ = ["seconds_to_round"]
 
 # A timer may fire a little early. The round that it was set for then counts as past.
@@ -13,4 +15,4 @@ _EARLY_SECONDS = 0.005
 def seconds_to_round(period_seconds: float) -> float:
     """The time until the event loop's clock next reaches a multiple of the period."""
     now = asyncio.get_running_loop().time()
-    return period_seconds + _EARLY_SECONDS - (now + _EARLY_SECONDS) % period_seconds
+    return next_round(now + _EARLY_SECONDS, period_seconds) - now
