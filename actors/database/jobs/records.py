@@ -112,7 +112,7 @@ def updated(job: Job, report: JobReport, now_ms: int, age: Age) -> Job:
     ):
         job = structs.replace(job, success_ms=_stamp_before(now_ms, seconds))
     if seconds is None and job.success_ms and job.kind is JobKind.POSTGRESQL:
-        # A follower that was restarted does not know for how long the graph has been behind.
+        # A subscriber that was restarted does not know for how long the graph has been behind.
         job = structs.replace(job, lag_seconds=max(job.lag_seconds, age(job.success_ms)))
     if report.run_seconds is None:
         return job

@@ -75,7 +75,7 @@ class JobReport(Struct, frozen=True, omit_defaults=True):
     kind: JobKind
     name: str  # a folder, a source or a slot, unless the user has chosen a name
     state: JobState
-    database: str = ""  # the one database that is saved; a follower's is that of its session
+    database: str = ""  # the one database that is saved; a subscriber's is that of its session
     detail: str = ""  # what the job is doing, or waits for
     error: str = ""  # the latest error, which may be over
     success_seconds: _Seconds | None = None  # the time since the last success

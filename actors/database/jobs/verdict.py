@@ -13,7 +13,7 @@ __all__ = ["Verdict", "has_lapsed", "judge", "time_text"]
 _DAY_SECONDS: Final = 86_400
 # A job that runs is taken for dead after three missing reports.
 SILENT_SECONDS: Final = 3 * REPORT_SECONDS
-# The lag from which an archive or a follower is a problem. A standby judges its own lag.
+# The lag from which an archive or a subscriber is a problem. A standby judges its own lag.
 LAG_SECONDS_MAX: Final = 300.0
 # A backup may be late by a quarter of its period, within these bounds. The upper one covers a day
 # of 25 hours.

@@ -24,7 +24,7 @@ RETURN data, nodes, relationships,
   COLLECT { CALL db.schema.relTypeProperties() YIELD relType, propertyName, propertyTypes
             RETURN [relType, propertyName, propertyTypes] } AS ofRelationships
 """
-# Imports and followers record their progress in nodes with these labels, which are no data.
+# Imports and subscribers record their progress in nodes with these labels, which are no data.
 _PROGRESS_LABELS: Final = ("RayftImport", "RayftWrite")
 _RULE: Final = "name, type, entityType, labelsOrTypes, properties"
 _GRAPH_TYPE: Final = "CALL db.schema.graphType()"

@@ -40,7 +40,7 @@ MATCH (p:RayftImport {phase: $phase}) WHERE p.made > 0 AND (p.phase = 1 OR p.mer
 RETURN min(p.first)
 """
 _FORGET: Final = "MATCH (p:RayftImport {import: $import}) DELETE p"
-# A record of phase 4 is the position of a follower (``follow/position.py``), and stays.
+# A record of phase 4 is the position of a subscriber (``follow/position.py``), and stays.
 _FORGET_ALL: Final = "MATCH (p:RayftImport) WHERE p.phase <> 4 DELETE p"
 _FORGET_UNDONE: Final = "MATCH (p:RayftImport) WHERE p.phase < 3 OR p.done = 0 DELETE p"
 

@@ -1,4 +1,4 @@
-"""Runs the follower of ``rayft import --follow`` in a thread, on a handle's connections."""
+"""Runs the subscriber of ``rayft import --follow`` in a thread, on a handle's connections."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ class FollowThread:
                 self.job.run()
         except Exception as error:  # it is raised in the user's thread
             self._error = error
-            _log.error("the follower has stopped: %s", error)
+            _log.error("the subscriber has stopped: %s", error)
 
     def start(self) -> None:
         self._thread.start()
@@ -110,7 +110,7 @@ class FollowThread:
             check_not_given_up()
             if self.job.progress.status().state == "stopped":
                 self.stop()
-                raise FrameError("the follower has stopped. Call follow again to continue")
+                raise FrameError("the subscriber has stopped. Call follow again to continue")
 
         slot, graph = self.job.progress.status().slot, _Poller(self._runner)
         with public_errors():
@@ -167,7 +167,7 @@ def start_following(
     guards: RefreshOptions,
     connect_timeout: float,
 ) -> FollowThread:
-    """Start a follower, for ``Database.follow``."""
+    """Start a subscriber, for ``Database.follow``."""
     with public_errors():
         request, target = follow_request("follow", source, given), _FollowedHandle(runner)
         job = FollowJob(target, request, slot, guards, _report, connect_timeout=connect_timeout)

@@ -1,4 +1,4 @@
-"""``AppliedMapping``: what a follower has written to the graph, and from which tables and columns.
+"""``AppliedMapping``: what a subscriber has written to the graph, from which tables and columns.
 
 It is stored with the position. It has names, but no SQL, and does not decide what is read.
 """
@@ -136,6 +136,6 @@ class AppliedMapping(_Record, frozen=True):
             return msgspec.json.decode(text, type=cls)
         except (TypeError, zlib.error, msgspec.MsgspecError) as error:
             raise FileProblem(
-                f"the mapping on the follower's node :RayftImport cannot be read ({error}). Delete "
-                "that node, and start the follower again"
+                f"the mapping on the subscriber's node :RayftImport cannot be read ({error}). "
+                "Delete that node, and start the subscriber again"
             ) from None

@@ -1,4 +1,4 @@
-"""The events that end a follower's session without ending the follower."""
+"""The events that end a subscriber's session without ending the subscriber."""
 
 from __future__ import annotations
 

@@ -34,7 +34,7 @@ WHERE pg_is_in_recovery() AND slot_name = %s AND database = current_database()
 def switchover_warning(address: SourceAddress, slot: str) -> str:
     remedy = f"run there: SELECT pg_drop_replication_slot('{slot}');"
     if "," in address.host:
-        remedy = f"the follower removes it if the address has that host. Otherwise {remedy}"
+        remedy = f"the subscriber removes it if the address has that host. Otherwise {remedy}"
     return (
         "warning: the source has a new primary. The former one may still have the slot "
         f"{slot}, and then keeps all log for it. Once it is a standby, {remedy}"

@@ -6,8 +6,8 @@ timeline, but often the same past.
 
 So the graph also stores the *mark* of its last transaction: where and when it committed. A slot is
 never confirmed beyond the graph's position, and a restored slot is at most as new as the restored
-log. The log is therefore the same up to the slot's position, and the follower replays the rest, up
-to its own position. The last transaction of that replay must be the marked one. After a refresh,
+log. The log is therefore the same up to the slot's position, and the subscriber replays the rest,
+up to its own position. The last transaction of that replay must be the marked one. After a refresh,
 the mark is the position of the new slot, which no transaction matches.
 """
 

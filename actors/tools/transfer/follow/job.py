@@ -30,9 +30,9 @@ from rayft.actors.tools.transfer.refresh.run import RefreshOptions
 __all__ = ["FollowJob"]
 
 _RETRY_SECONDS: Final = 0.5
-# How long a slot may be locked by a follower of which this graph knows nothing.
+# How long a slot may be locked by a subscriber of which this graph knows nothing.
 _STRANGER_SECONDS_MAX: Final = 10.0
-# How long a follower of another address has to show that it is running, by claiming the position.
+# How long a subscriber of another address has to show that it is running, by claiming the position.
 _RIVAL_SECONDS: Final = 10.0
 
 
@@ -119,7 +119,7 @@ class FollowJob:
 
     def slot_warning(self) -> str:
         return (
-            "warning: while no follower runs, the source keeps its log for the slot "
+            "warning: while no subscriber runs, the source keeps its log for the slot "
             f"{self._slot}, and its disk may fill up. To stop following for good, run: rayft "
             f"import {shlex.quote(str(self.address))} --unfollow --slot {self._slot}"
         )
@@ -166,7 +166,7 @@ class FollowJob:
         self.progress.set_slot(slot)
 
     def _lock(self, source: Replication, graph: FencedGraph) -> None:
-        """Wait until no other follower has the slot."""
+        """Wait until no other subscriber has the slot."""
         deadline = time.monotonic() + _STRANGER_SECONDS_MAX
         while not source.lock():
             self._pause()  # the previous session of this job may still be ending
@@ -175,15 +175,15 @@ class FollowJob:
             if stored := stored_positions(graph).get(self._slot):
                 self._memory.refresh_reason, self._memory.has_slot = "", False
                 self.progress.set_aside(stored.set_aside, tuple(stored.set_aside_names))
-                self.progress.enter("waiting", f"another follower has the slot {self._slot}")
+                self.progress.enter("waiting", f"another subscriber has the slot {self._slot}")
             elif time.monotonic() > deadline:
                 raise FileProblem(
-                    f"a follower of another graph has the slot {self._slot}. Give each graph its "
+                    f"a subscriber of another graph has the slot {self._slot}. Give each graph its "
                     "own, with --slot NAME"
                 )
 
     def _has_rival(self, graph: FencedGraph) -> bool:
-        """Whether another follower takes the position back.
+        """Whether another subscriber takes the position back.
 
         This job has the slot's lock, so that one follows another server. No identifier can tell
         that from a source that has moved, because copies of a server have the same one.

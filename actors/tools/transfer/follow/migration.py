@@ -44,7 +44,7 @@ class Migration:
     steps: tuple[Step, ...]
     tables: list[AppliedTable]  # the new ones, with what they must remember of the old
     labels: dict[str, str]  # maps the labels that change to their new names
-    constraints: list[str]  # the names of the follower's own constraints that are outdated
+    constraints: list[str]  # the names of the subscriber's own constraints that are outdated
     notes: list[str]
 
 

@@ -1,4 +1,4 @@
-"""Plans what a follower does with a source's tables, from the user's request and what it did last.
+"""Plans what a subscriber does with a source's tables, from the user's request and its last plan.
 
 The first plan is that of any import. A later one is what a fresh import would plan, except that
 guesses stay (``precedents.py``), and that nothing is refused which a migration may have caused: a
@@ -119,7 +119,7 @@ class FollowPlan:
 class Planner:
     """Makes one plan. ``earlier`` is None before the first refresh of this release.
 
-    ``owned`` has the patterns that the follower has filled so far.
+    ``owned`` has the patterns that the subscriber has filled so far.
     """
 
     def __init__(

@@ -1,8 +1,8 @@
-"""A follower's position in the source's log, which is a node of the graph.
+"""A subscriber's position in the source's log, which is a node of the graph.
 
-Every transaction of a follower begins by replacing the *token* of that node, and only if the node
-still has the token of the follower's previous transaction. So the position is committed with the
-changes. A follower that another one has replaced, or whose graph was restored, can write nothing.
+Every transaction of a subscriber begins by replacing the *token* of that node, and only if the node
+still has the token of the subscriber's previous transaction. So the position is committed with the
+changes. A subscriber that another one has replaced, or whose graph was restored, can write nothing.
 """
 
 from __future__ import annotations
@@ -52,14 +52,14 @@ MATCH (p:RayftImport {phase: 4})
 RETURN p.import, p {.position, .files, .owns, .count, .reason}
 """
 _PASSING: Final = (codes.COMMIT_OUTCOME_UNKNOWN, codes.TRANSACTION_TIMED_OUT)
-_REPLACED: Final = "the graph was restored, or another follower has taken over"
+_REPLACED: Final = "the graph was restored, or another subscriber has taken over"
 # A refresh is one transaction up to this size. An id in a list counts with ``_ID_BYTES``.
 _REFRESH_BYTES_MAX: Final = 8 * 2**20
 _ID_BYTES: Final = 80
 
 
 class FollowTarget(ScriptDatabase, Protocol):
-    """A database that a follower can write to."""
+    """A database that a subscriber can write to."""
 
     def transaction(self) -> AbstractContextManager[ImportTarget]:
         """Begin a transaction, which commits at the end of its block, and is not retried."""
@@ -94,7 +94,7 @@ def forget_position(graph: ImportTarget, slot: str) -> None:
 
 
 class FencedGraph:
-    """The graph, for a follower. A failure that may pass is raised as ``Interrupted``.
+    """The graph, for a subscriber. A failure that may pass is raised as ``Interrupted``.
 
     ``run`` takes a statement with an idempotency key for a write, which needs a ``writing`` block.
     Other statements do not see that block's uncommitted writes.
@@ -112,14 +112,14 @@ class FencedGraph:
         self._is_atomic = True
 
     def claim(self, address: str) -> StoredPosition:
-        """Shut out all earlier followers of the slot, and return the position that they left."""
+        """Shut out all earlier subscribers of the slot, and return the position that they left."""
         self._committed_token = uuid4().hex
         parameters = {"slot": self._slot, "token": self._committed_token, "address": address}
         stored = _stored(self.run(_CLAIM, parameters)[0][0])
         if stored_positions(self).get(self._slot) is None:
             raise FileProblem(
-                "this user may not read the node that has the follower's position. Give one of its "
-                "roles the privilege: GRANT MATCH {*} ON GRAPH ... NODES RayftImport TO ..."
+                "this user may not read the node that has the subscriber's position. Give one of "
+                "its roles the privilege: GRANT MATCH {*} ON GRAPH ... NODES RayftImport TO ..."
             )
         return stored
 

@@ -1,4 +1,4 @@
-"""``FollowProgress``: keeps a follower's status and lag, and tells the user what happens."""
+"""``FollowProgress``: keeps a subscriber's status and lag, and tells the user what happens."""
 
 from __future__ import annotations
 

@@ -118,7 +118,7 @@ class TableRefresh:
                 if not (goes_on and self._write_in_parts(self.compare(options))):
                     raise ImportStopped(
                         f"{_reason(error)}. The refresh stopped, and its earlier writes stay. "
-                        "Remove the cause and start the follower again."
+                        "Remove the cause and start the subscriber again."
                     ) from None
             difference = self.compare(options)
 

@@ -1,4 +1,4 @@
-"""``Replication``: a follower's two connections to PostgreSQL, and its replication slot.
+"""``Replication``: a subscriber's two connections to PostgreSQL, and its replication slot.
 
 One connection runs SQL. The other one creates and streams the slot. It also holds an advisory lock
 on the slot's name, because PostgreSQL reserves a slot only while it streams, and not during a
@@ -39,7 +39,7 @@ _WAITING_SECONDS: Final = 0.5  # how often a statement that waits is looked afte
 _STATUS_SECONDS: Final = 5.0  # the longest pause between two status updates
 _CLOCK_SECONDS: Final = 60.0  # how long a comparison of the two hosts' clocks is used
 _SETTINGS: Final = {
-    # The server must notice soon that a follower's host is gone, and release its lock.
+    # The server must notice soon that a subscriber's host is gone, and release its lock.
     "tcp_keepalives_idle": "10",
     "tcp_keepalives_interval": "5",
     "tcp_keepalives_count": "4",
@@ -123,7 +123,7 @@ def connected(address: SourceAddress, **parameters: str) -> Any:
 
 
 def _is_pooled(connection: Any, address: SourceAddress) -> bool:
-    """Whether other clients may get this session, and with it the follower's settings and lock.
+    """Whether other clients may get this session, and with it the subscriber's settings and lock.
 
     Any proxy may announce its own process id, but a pooler also refuses or drops startup options.
     """
@@ -203,7 +203,7 @@ class Replication:
         return unix_time + self._clock_offset
 
     def lock(self) -> bool:
-        """Reserve the slot until ``close``. Returns False if another follower has it."""
+        """Reserve the slot until ``close``. Returns False if another subscriber has it."""
         key = int.from_bytes(hashlib.sha256(f"rayft {self.slot}".encode()).digest()[:7])
         holder = self._sender or self.sql
         return bool(holder.execute(f"SELECT pg_try_advisory_lock({key})").fetchone()[0])

@@ -1,4 +1,4 @@
-"""Makes a follower a job that its graph's cluster shows (``database/jobs/DESIGN.md``).
+"""Makes a subscriber a job that its graph's cluster shows (``database/jobs/DESIGN.md``).
 
 A report counts what is set aside, but does not name it, because names quote the source's keys.
 """
@@ -21,17 +21,17 @@ from rayft.actors.tools.transfer.follow.status import FollowStatus
 
 __all__ = ["forget_job", "reported"]
 
-# A follower that has reconnected for this long is failing. A first import becomes a job after this
-# time, so that one that is refused at once leaves nothing to forget.
+# A subscriber that has reconnected for this long is failing. A first import becomes a job after
+# this time, so that one that is refused at once leaves nothing to forget.
 PATIENCE_SECONDS: Final = 10.0
 
 
 class _Reports:
-    """Translates a follower's status."""
+    """Translates a subscriber's status."""
 
     def __init__(self, memory: JobMemory) -> None:
         self._memory = memory
-        self._is_active = False  # whether this process, and no other follower, does the work
+        self._is_active = False  # whether this process, and no other subscriber, does the work
         self.has_failed = False
 
     def describe(self) -> JobReport | None:
@@ -72,7 +72,7 @@ def _is_unusual(status: FollowStatus) -> bool:
 
 @contextmanager
 def reported(graph: ImportTarget, memory: JobMemory) -> Iterator[None]:
-    """Report the follower that runs within the ``with`` block, and how it ends."""
+    """Report the subscriber that runs within the ``with`` block, and how it ends."""
     reports = _Reports(memory)
     with JobReporter(graph.run, reports.describe, memory.progress.report):
         try:

@@ -77,12 +77,12 @@ def server_warnings(connection: Any) -> Iterator[str]:
         )
     if "*" in synchronous:
         yield (
-            "synchronous_standby_names has *, so the source may take this follower for a "
+            "synchronous_standby_names has *, so the source may take this subscriber for a "
             "synchronous standby. List the real standbys by name there"
         )
     if connection.info.server_version < FAILOVER_VERSION:
         yield (
-            "PostgreSQL before 17 has no failover slots. After a switchover, the follower "
+            "PostgreSQL before 17 has no failover slots. After a switchover, the subscriber "
             "refreshes the graph, and the former primary keeps the slot and its log. List all "
-            "hosts in the address, and the follower removes that slot"
+            "hosts in the address, and the subscriber removes that slot"
         )

@@ -1,4 +1,4 @@
-"""``Session``: what a follower does while it has its connections, the slot's lock and its claim.
+"""``Session``: what a subscriber does while it has its connections, the slot's lock and its claim.
 
 It continues from the graph's position if it can, refreshes the graph otherwise, and streams.
 """

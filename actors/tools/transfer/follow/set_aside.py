@@ -1,7 +1,7 @@
 """``SetAside``: the rows and references of the source that the graph lacks, and why.
 
 A refresh finds them all, and the stream keeps them up to date. They are kept in memory, and the
-graph stores only their number and a few names. So a follower that starts while any are set aside
+graph stores only their number and a few names. So a subscriber that starts while any are set aside
 needs a refresh.
 
 The changes of a batch count only once the graph has committed it. If that outcome is lost, the

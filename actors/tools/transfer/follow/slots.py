@@ -1,4 +1,4 @@
-"""Names a follower's slot, removes it, and waits for a position."""
+"""Names a subscriber's slot, removes it, and waits for a position."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ __all__ = [
 
 _SLOT: Final = re.compile(r"[a-z0-9_]{1,63}")  # PostgreSQL's rule
 _POLL_SECONDS: Final = 0.02
-_LOCK_SECONDS_MAX: Final = 3.0  # a follower that has just ended may still have its lock
+_LOCK_SECONDS_MAX: Final = 3.0  # a subscriber that has just ended may still have its lock
 
 
 def check_slot_name(given: str) -> None:
@@ -71,7 +71,7 @@ def _with_digest(name: str, text: str) -> str:
 def unfollow(address: SourceAddress, given: str, graph: ImportTarget | None) -> str:
     """Remove a slot, its publication, its job and the graph's position, and say what was done.
 
-    Raises ``FileProblem``, for example while a follower runs.
+    Raises ``FileProblem``, for example while a subscriber runs.
     """
     check_slot_name(given)
     assert given or graph, "without the graph, callers need a name"
@@ -81,7 +81,7 @@ def unfollow(address: SourceAddress, given: str, graph: ImportTarget | None) -> 
             deadline = time.monotonic() + _LOCK_SECONDS_MAX
             while not source.lock():
                 if time.monotonic() > deadline:
-                    raise FileProblem(f"a follower is using the slot {slot}. Stop it first")
+                    raise FileProblem(f"a subscriber is using the slot {slot}. Stop it first")
                 time.sleep(_POLL_SECONDS)
             if had_slot := source.drop_slot():
                 text = f"Removed the slot {slot}. The graph keeps its data"
@@ -141,7 +141,7 @@ class LogMarker:
         return value
 
     def is_confirmed(self) -> bool:
-        """Whether a follower has passed the marker in this log. Raises ``Interrupted``.
+        """Whether a subscriber has passed the marker in this log. Raises ``Interrupted``.
 
         The graph's position does not show that, because it may be one in a log that was lost.
         """
@@ -178,7 +178,7 @@ def wait_for_position(
             else:
                 reached = stored.position
                 state = f"it is at {lsn_text(reached)}" if reached else "it is being refreshed"
-            state += ". Is a follower running?"
+            state += ". Is a subscriber running?"
         except Interrupted as interruption:  # a failover
             state = str(interruption)
         check()

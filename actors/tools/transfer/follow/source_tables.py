@@ -133,7 +133,7 @@ class Member:
     is_logged: bool
     is_filtered: bool  # by row-level security
     has_full_identity: bool
-    is_owned: bool  # by the follower's user
+    is_owned: bool  # by the subscriber's user
     has_primary_key: bool
     columns: tuple[SourceColumn, ...]
 

@@ -1,4 +1,4 @@
-"""A follower's status. A separate module keeps ``import rayft`` from loading the pipeline."""
+"""A subscriber's status. A separate module keeps ``import rayft`` from loading the pipeline."""
 
 from __future__ import annotations
 

@@ -40,17 +40,17 @@ __all__ = ["ChangeStream", "FollowedPlan"]
 # time is longer.
 _GATHER_SECONDS: Final = 0.1
 _IDLE_SECONDS: Final = 0.5
-# How long after a write the follower may go on reading messages that have arrived already.
+# How long after a write the subscriber may go on reading messages that have arrived already.
 _READ_SECONDS_MAX: Final = 2.0
 _POLL_SECONDS: Final = 0.05
-_CHECK_SECONDS: Final = 2.0  # how often a follower looks at the graph's constraints and its claim
+_CHECK_SECONDS: Final = 2.0  # how often a subscriber looks at the graph's constraints and its claim
 _DRAIN_SECONDS_MAX: Final = 5.0  # how long a refresh waits for the stream's next transaction
 _CHANGED: Final = "the definition of a table has changed"
 
 
 @dataclass(slots=True)
 class FollowedPlan:
-    """What a follower keeps of a plan."""
+    """What a subscriber keeps of a plan."""
 
     applier: Applier
     digest: str
@@ -121,7 +121,7 @@ class ChangeStream:
         batch, now = self._gatherer.batch, time.monotonic()
         pause = _GATHER_SECONDS if batch.transactions or self._refresh_reason else _IDLE_SECONDS
         is_due = batch.position > self.position and now - self._write_began_at >= pause
-        # A batch takes all that has arrived. So a follower that is behind makes larger batches,
+        # A batch takes all that has arrived. So a subscriber that is behind makes larger batches,
         # and catches up.
         if data := self._source.receive(0 if is_due else _POLL_SECONDS):
             self._gather(data)

@@ -37,7 +37,7 @@ class UnreadableTables:
             return []
         return [
             f"the source fails to send the rows of {relation.name}; see the last error. Remove the "
-            "cause, and restart the follower"
+            "cause, and restart the subscriber"
         ]
 
     def end_refresh(self) -> None:

@@ -123,7 +123,7 @@ class Declarations:
         return {*declared, *(name for one in draft.references.values() for name in one.columns)}
 
     def references(self, draft: MappingDraft, flagged: Container[str] = ()) -> Iterator[Reference]:
-        """Yield the foreign keys that a table declares, or that a follower has guessed before."""
+        """Yield the foreign keys that a table declares, or that a subscriber has guessed before."""
         precedent, header = draft.precedent, {*draft.profile.table.header}
         declared = draft.profile.table.foreign_keys or ()
         free = header.difference(*(key.columns for key in declared))

@@ -101,14 +101,14 @@ class TableComparison:
         return self._difference
 
     def origins(self, entities: Sequence[int], *, of_nodes: bool) -> dict[int, Origin]:
-        """For a follower, find the rows that stand for some entities of the difference."""
+        """For a subscriber, find the rows that stand for some entities of the difference."""
         return (self._nodes if of_nodes else self._relationships).origins(entities)
 
     def _match(self, matcher: Matcher, batch: Batch) -> None:
         if self._following is None:
             matcher.add(batch)
             return
-        # A follower also converts a stored key to the type that its column has now.
+        # A subscriber also converts a stored key to the type that its column has now.
         former_key = self._following.former_keys.get(batch.file) if batch.own_end is None else None
         matcher.add(replace(batch, retyped=batch.match_by or ()), former_key)
 

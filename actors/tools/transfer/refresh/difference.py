@@ -116,7 +116,7 @@ class FormerKey(NamedTuple):
 
 @dataclass(slots=True)
 class Following:
-    """What a follower adds to a comparison, and what it learns from it."""
+    """What a subscriber adds to a comparison, and what it learns from it."""
 
     has_filled: bool  # whether it has filled the graph from the same source
     former_keys: Mapping[str, FormerKey]  # of some tables, by their origin

@@ -6,7 +6,7 @@ the properties and the relationship keeps both.
 
 An earlier import may also have stored the column as an ordinary property, on which queries,
 constraints and privileges now rely. So a property counts as a stand-in only if some node that had
-the relationship lacks it. A follower needs no such evidence in a graph that it has filled itself.
+the relationship lacks it. A subscriber needs no such evidence in a graph that it has filled itself.
 """
 
 from __future__ import annotations

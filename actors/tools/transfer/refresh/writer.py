@@ -139,7 +139,7 @@ class DifferenceWriter:
 def _components(pairs: list[tuple[int, int]]) -> tuple[IntArray, IntArray]:
     """Find the connected components of a list of id pairs. Returns (ids, component of each id).
 
-    This is union-find with path halving. Loading SciPy for it would hold up a follower's stream.
+    This is union-find with path halving. Loading SciPy for it would hold up a subscriber's stream.
     """
     parents = {entity: entity for pair in pairs for entity in pair}
 

@@ -16,13 +16,13 @@ __all__ = ["Precedent", "Relation", "SelectedColumn", "link_tables"]
 
 @dataclass(frozen=True, slots=True)
 class Precedent:
-    """What a follower's earlier mapping has decided about a table, and no declaration says.
+    """What a subscriber's earlier mapping has decided about a table, and no declaration says.
 
     The proposal takes this in place of the graph, which may still have the tables as they were
     before a migration. A guess thus stays as it is, however the rows change.
     """
 
-    taken_labels: frozenset[str]  # those of nodes that the follower has not written
+    taken_labels: frozenset[str]  # those of nodes that the subscriber has not written
     kind: str = ""  # nodes or relationships; empty if the table is new, or has changed
     key: tuple[str, ...] = ()  # valid with ``kind``
     # The guessed foreign keys to followed tables, and those to other nodes of the graph.

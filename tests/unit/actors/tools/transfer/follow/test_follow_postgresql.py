@@ -341,7 +341,7 @@ def test_an_idle_follower_lets_the_log_advance_and_a_program_waits_for_its_commi
         until(lambda: source.rows(released))
         db.import_files(forget=True)
         assert rows(db, "MATCH (p:RayftImport) RETURN p.import") == [[SLOT]]
-    with pytest.raises(TimeoutError, match="Is a follower running"):
+    with pytest.raises(TimeoutError, match="Is a subscriber running"):
         db.wait_for_lsn("FF/0", timeout=0)
     with pytest.raises(rayft.FrameError, match="such as"):
         db.wait_for_lsn("soon")
