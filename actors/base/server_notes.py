@@ -54,7 +54,7 @@ _NO_OBSTACLES = (
 )
 # Release 0.3.0 reports notes as text without a kind, so the kind is inferred from how the text
 # begins. The empty prefix matches all other texts.
-_LAST_RELEASE = {
+_BY_PREFIX = {
     "its memory is nearly full": NoteKind.MEMORY,
     "treats every client as an administrator": NoteKind.AUTHENTICATION,
     "": NoteKind.PROBLEM,
@@ -71,7 +71,7 @@ def notes_of_row(row: Mapping[str, Any]) -> list[ServerNote]:
     if "notes" in row:
         return [ServerNote(note["kind"], note["text"]) for note in row["notes"]]
     return [
-        ServerNote(next(k for start, k in _LAST_RELEASE.items() if text.startswith(start)), text)
+        ServerNote(next(k for start, k in _BY_PREFIX.items() if text.startswith(start)), text)
         for text in filter(None, (row["note"] or "").split("; "))
     ]
 

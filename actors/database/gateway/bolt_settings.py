@@ -60,7 +60,7 @@ class BoltSettings:
     def has_balancer(self) -> bool:
         """Whether the first process distributes connections among the gateway processes.
 
-        This needs the shared secret, which a launcher of release 0.4.0 does not pass.
+        This needs the shared secret, which a single process does not get.
         """
         return self.dealt and bool(self.secret)
 

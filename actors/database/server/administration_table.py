@@ -52,8 +52,8 @@ class PeerRecord:
     note: str = ""  # why a server with this id is refused
     incarnation: int = 0  # how often it has been started
     version: str = ""
-    # The servers that this peer can send to: their incarnations by server id. None if the peer runs
-    # an older version, which does not report them.
+    # The servers that this peer can send to: their incarnations by server id. None until the
+    # peer has reported them.
     connected: Mapping[int, int] | None = None
     unapplied: int = 0  # the number of committed entries that the peer reports as unapplied
     witness: bool = False  # the server keeps the log and no graph

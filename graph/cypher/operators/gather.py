@@ -67,7 +67,7 @@ class Task(Struct, array_like=True):
     memory_bytes_max: int
     is_profiled: bool
     refuses_float_sums: bool = False
-    takes_columns: bool = False  # see ``pack_chunk``
+    takes_columns: bool = True  # only release 0.8.0 reads this, and would else send single values
 
 
 class DivisionTrial(Protocol):
@@ -209,7 +209,6 @@ class _Gathering:
             limits.memory_bytes_max,
             self._execution.profile is not None,
             context.refuses_float_sums,
-            takes_columns=True,
         )
 
     def new_run(self, worker: str) -> PartRun:

@@ -133,12 +133,12 @@ class PartOutcome(Struct):
     seconds: float  # the processor time that the part took
     measured: dict[int, Measured]  # for PROFILE
 
-    def encode(self, *, as_columns: bool = False) -> bytes:
+    def encode(self) -> bytes:
         """Serialize the result.
 
         Raises ``GraphError`` or ``ValueError`` if a value cannot be sent.
         """
-        rows = [pack_chunk(chunk, as_columns=as_columns) for chunk in self.rows]
+        rows = [pack_chunk(chunk) for chunk in self.rows]
         return msgpack.encode(_PackedOutcome(rows, self.values_bytes, self.seconds, self.measured))
 
     @staticmethod

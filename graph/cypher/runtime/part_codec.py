@@ -3,7 +3,7 @@
 Nothing is unpickled. A plan is rebuilt from a fixed list of frozen classes, and a column of numbers
 or ids is sent as its array. Within values, MessagePack extension types carry entity references, and
 values such as dates that need the store's own encoding. Columns of dates, lists and maps stay
-columnar if the receiver asks for that. A server of release 0.5.0 does not.
+columnar.
 """
 
 from __future__ import annotations
@@ -66,10 +66,9 @@ class PackedChunk(Struct, array_like=True):
     columns: dict[str, _EncodedColumn]
 
 
-def pack_chunk(chunk: Chunk, *, as_columns: bool = False) -> PackedChunk:
+def pack_chunk(chunk: Chunk) -> PackedChunk:
     """Encode a chunk. Raises ``GraphError`` if a value cannot be sent."""
-    pack = _in_its_form if as_columns else _packed
-    return PackedChunk(chunk.length, {name: pack(v) for name, v in chunk.columns.items()})
+    return PackedChunk(chunk.length, {name: _in_its_form(v) for name, v in chunk.columns.items()})
 
 
 def unpack_chunk(packed: PackedChunk) -> Chunk:

@@ -54,7 +54,7 @@ def run_task(
     context.refuses_float_sums = asked.refuses_float_sums
     run = PartRun(context, limits, is_profiled=asked.is_profiled)
     outcome = run.outcome(_operator(asked.plan), asked.ids, thread_seconds)
-    return outcome.encode(as_columns=asked.takes_columns)
+    return outcome.encode()
 
 
 @lru_cache(maxsize=_PLANS_MAX)

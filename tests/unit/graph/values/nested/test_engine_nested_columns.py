@@ -418,18 +418,15 @@ def test_repeated_words_are_joined_by_their_codes():
     assert Graph().column(text, texts=texts) == [f"{w}1/{w}" for t in texts for w in t.split()]
 
 
-@pytest.mark.parametrize("as_columns", [False, True])
-def test_the_rows_of_a_part_keep_their_form_if_that_is_asked_for(as_columns):
+def test_the_rows_of_a_part_keep_their_form():
     days = parsed_cells([None, *(f"{2000 + i}-01-01" for i in range(39))], TemporalType.DATE)
     maps = MapVector([days, Vector.of(Kind.NODE, range(40))], ("at", "n"), np.arange(40) % 7 > 0)
     lists = ListVector.of_elements(np.array([37, 0, 3]), maps, np.array([True, True, False]))
     lists = lists.take(np.array([2, 0, 1, 0]))
-    sent = msgpack.encode(pack_chunk(Chunk({"l": lists}, 4), as_columns=as_columns))
+    sent = msgpack.encode(pack_chunk(Chunk({"l": lists}, 4)))
     found = unpack_chunk(msgpack.decode(sent, type=PackedChunk)).columns["l"]
     assert found.to_list() == lists.to_list()
-    assert (
-        type(found.elements().get("at")) is TemporalVector if as_columns else type(found) is Vector
-    )
+    assert type(found.elements().get("at")) is TemporalVector
 
 
 @pytest.mark.extended
