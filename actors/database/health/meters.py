@@ -13,7 +13,6 @@ from collections.abc import Callable
 from math import inf
 from statistics import fmean, median_low
 
-from rayft.actors.base.clock import next_round
 from rayft.actors.database.health.figures import Link, Timing
 from rayft.actors.database.health.thresholds import Thresholds
 
@@ -64,13 +63,13 @@ class _Durations:
         self._thresholds = thresholds
         self._usual = _Window(thresholds.usual_window_ms, MEDIAN_SAMPLES_MIN)
         self._stalls = _Window(thresholds.stall_window_ms)
-        self._sample_due_ms = -inf
+        self._sampled_ms = -inf
         self._latest_ms = 0.0
 
     def add(self, now_ms: float, duration_ms: float) -> None:
         self._latest_ms = duration_ms
-        if now_ms >= self._sample_due_ms:
-            self._sample_due_ms = next_round(now_ms, self._thresholds.look_ms)
+        if now_ms - self._sampled_ms >= self._thresholds.look_ms:
+            self._sampled_ms = now_ms
             self._usual.add(now_ms, duration_ms)
         if duration_ms >= self._thresholds.stall_ms:
             self._stalls.add(now_ms, duration_ms)

@@ -49,6 +49,9 @@ __all__ = ["HealthMonitor", "MonitorPorts", "MonitorSettings"]
 ANNOUNCED_CHANGE_PART, ANNOUNCED_CHANGE_MS = 0.25, 2.0
 # A follower may need this long for the first large entry under way to it, on a very bad link.
 ENTRY_BYTES_MAX, BAD_LINK_BYTES_PER_MS = 2**20, 100
+# The thresholds are multiples of ``look_ms``. If looks were exactly that far apart, the jitter of
+# timers would often make a threshold wait for one more look.
+ROUND_STRETCH = 1.01
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -186,9 +189,9 @@ class HealthMonitor:
             self._first_distance_ms, self._leaving_since_ms = self._latest_distance_ms(), inf
         elif now_ms < self.due_ms:
             return
-        look_ms = max(int(self._thresholds.look_ms), 1)
+        round_ms = max(int(self._thresholds.look_ms * ROUND_STRETCH), 1)
         # Probes need time for their replies, so a late look is not followed by another at once.
-        self.due_ms = int(next_round(now_ms + look_ms // 2, look_ms))
+        self.due_ms = int(next_round(now_ms + round_ms // 2, round_ms))
         status = core.status()
         self._probe(now_ms, met)
         figures, waits_ms = self._figures(now_ms), self._waits_ms(status, now_ms)

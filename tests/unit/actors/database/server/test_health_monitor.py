@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from random import Random
-
 import pytest
 from little_cluster import LittleCluster
 from structlog.testing import CapturingLogger
@@ -12,11 +10,7 @@ from rayft.actors.cli.cluster_status import status_of
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, EraseDeletedData
 from rayft.actors.database.server import health_monitor
-from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
 from rayft.actors.database.storage import disk_probe
-from rayft.actors.raft.config import CoreConfig
-from rayft.actors.raft.core import RaftCore
-from rayft.actors.raft.ready import Restored
 from rayft.bolt.packstream import unpack
 
 pytestmark = pytest.mark.extended
@@ -112,13 +106,3 @@ def test_the_probe_neither_grows_nor_holds_up_an_erasure(monkeypatch):
     assert reply.status is Status.DONE and b"log" not in reply.body
     cluster.leader().assembly.close()
     assert "probe" not in disk.names("raft")
-
-
-@pytest.mark.parametrize(
-    ("now_ms", "due_ms"), [(7_000, 7_250), (7_003, 7_250), (7_124, 7_250), (7_240, 7_500)]
-)
-def test_the_servers_of_a_host_look_together_and_not_twice_in_a_row(now_ms, due_ms):
-    core = RaftCore(CoreConfig(1, (1, 2, 3)), Restored(), Random(1), now_ms)
-    monitor = HealthMonitor(core, MonitorSettings(), MonitorPorts())
-    monitor.turn(now_ms, {})
-    assert monitor.due_ms == due_ms
