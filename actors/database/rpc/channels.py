@@ -198,7 +198,7 @@ class Channels:
     def connect(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
         """Keep channels open to the incarnation of a server that has this secret."""
         if not endpoints:
-            return  # the peer runs a version without channels
+            return  # the peer listens for no channels
         with self._lock:
             if self._wanted.get(peer) == secret:
                 return
