@@ -70,7 +70,7 @@ _FLAG: Final = re.compile(r"(?:rayft import )?(?<![^\s(])--([a-z][a-z-]*)")
 def import_files(
     runner: QueryRunner, paths: Sequence[str | os.PathLike[str]], given: Mapping[str, Any]
 ) -> FileImportSummary:
-    """Import files and folders, for ``ImportTarget.import_files``."""
+    """Import files and folders, for ``Database.import_files``."""
     arguments = _DEFAULTS | {name: _checked(name, value) for name, value in given.items()}
     has_files = paths or any(arguments[name] for name in _OF_FILES)
     if not (has_files or arguments["undo"] or arguments["forget"]):
@@ -111,7 +111,7 @@ def refresh_files(
     given: Mapping[str, Any],
     guards: RefreshOptions,
 ) -> RefreshSummary:
-    """Refresh from files and folders, for ``ImportTarget.refresh_files``."""
+    """Refresh from files and folders, for ``Database.refresh_files``."""
     arguments, database = _refresh_arguments("refresh_files", paths, given), BatchWriter(runner)
     options = _options(arguments)
     with public_errors(), ExternalSources(_login(arguments), database) as external:
