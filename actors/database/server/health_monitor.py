@@ -49,7 +49,7 @@ __all__ = ["HealthMonitor", "MonitorPorts", "MonitorSettings"]
 ANNOUNCED_CHANGE_PART, ANNOUNCED_CHANGE_MS = 0.25, 2.0
 # A follower may need this long for the first large entry under way to it, on a very bad link.
 ENTRY_BYTES_MAX, BAD_LINK_BYTES_PER_MS = 2**20, 100
-# The thresholds are multiples of ``look_ms``. If looks were exactly that far apart, the jitter of
+# Most thresholds are multiples of ``look_ms``. If looks were exactly that far apart, the jitter of
 # timers would often make a threshold wait for one more look.
 ROUND_STRETCH = 1.01
 
