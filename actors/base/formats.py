@@ -32,7 +32,8 @@ format  release  what it added
 7       0.6.0    groups; rules for sets of labels; stored search indexes
 8       0.7.0    packed chunks; graph types; privileges by a property's value; 32-bit matrices
 9       0.8.0    health figures; diagnostics in replies; bulk calls; joined parts of a restore
-10               steps of the clock, and what the constants below name
+10      0.9.0    steps of the clock; reports of jobs
+11               what the constants below name
 ======  =======  ===================================================================================
 
 A message that travels as a Python object, because it holds handles of actors, is a dataclass whose
@@ -61,7 +62,6 @@ __all__ = [
     "ELEMENT_IDS",
     "GROUPS",
     "IDENTITIES",
-    "JOBS",
     "JOINED_PARTS",
     "KEPT_TRIGGER_RUNS",
     "NEWEST",
@@ -78,10 +78,10 @@ __all__ = [
 _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
-NEWEST = 10
+NEWEST = 11
 # The last release and its format. Servers and gateways talk to no older one.
-OLDEST_PEER = 9
-OLDEST_PEER_RELEASE = "0.8.0"
+OLDEST_PEER = 10
+OLDEST_PEER_RELEASE = "0.9.0"
 
 # These formats changed how entries are applied, so the replay of an old log needs them.
 
@@ -103,9 +103,6 @@ BACKUP_MANIFESTS = 5
 GROUPS = 7
 # From this format on, one request of a restore may hold several parts.
 JOINED_PARTS = 9
-
-# From this format on, the log may hold the reports of jobs (``jobs/DESIGN.md``).
-JOBS = 10
 
 
 def require(needed: int, in_force: int, what: str) -> None:

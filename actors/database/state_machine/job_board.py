@@ -14,7 +14,6 @@ from typing import Any, Final
 
 from msgspec import structs
 
-from rayft.actors.base import formats
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.databases.directory import SEPARATOR, DatabaseRecord, not_found
 from rayft.actors.database.execution.context import RequestContext
@@ -98,7 +97,7 @@ class JobBoard:
     def notes(self) -> list[ServerNote]:
         """The jobs' problems, as notes for SHOW SERVERS.
 
-        They have kinds that release 0.8.0 knows, since an unknown kind stops its rolling restart.
+        The last release knows their kinds, since an unknown kind stops its rolling restart.
         """
         notes, others = [], list[str]()
         for job, verdict in self._verdicts():
@@ -165,7 +164,6 @@ class JobBoard:
             executor.reply(context, context.reply(Status.OVERLOADED))
             return
         try:
-            formats.require(formats.JOBS, replica.format, "A change of jobs")
             if isinstance(request, ForgetJob):
                 change = self._forget(request)
             else:

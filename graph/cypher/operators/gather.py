@@ -67,7 +67,6 @@ class Task(Struct, array_like=True):
     memory_bytes_max: int
     is_profiled: bool
     refuses_float_sums: bool = False
-    takes_columns: bool = True  # only release 0.8.0 reads this, and would else send single values
 
 
 class DivisionTrial(Protocol):

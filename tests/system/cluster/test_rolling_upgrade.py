@@ -26,8 +26,17 @@ from running import ROOT, SERVERS, Command, Commands, connect, eventually, value
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
-LAST_RELEASE = "cc1a9225"
-EARLIER_RELEASES = ("ee5872e", "f5bc10c", "4560a8f", "c253b57c", "71248172", "3904d421", "781a9bc9")
+LAST_RELEASE = "b885375a"
+EARLIER_RELEASES = (
+    "ee5872e",
+    "f5bc10c",
+    "4560a8f",
+    "c253b57c",
+    "71248172",
+    "3904d421",
+    "781a9bc9",
+    "cc1a9225",
+)
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
 PAUSE_SECONDS = 0.1  # between two writes of a client: more would only slow the restarts down
@@ -173,7 +182,7 @@ def test_an_earlier_release_is_upgraded_by_a_stop(place: Installation, tmp_path:
     pip_install(place.python, wheel)
     assert commands.running.pop(3).stop() == 0
     newer = commands.start(3)
-    newer.wait_for("runs a release before 0.8.0")
+    newer.wait_for("runs a release before 0.9.0")
     assert commands.running.pop(3).wait() != 0
     assert "ready: " not in newer.output
     commands.stop_all()

@@ -20,6 +20,7 @@ from rayft.actors.cli.jobs_command import jobs
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.jobs.rows import JOB_COLUMNS
 from rayft.actors.database.state_machine import job_board, log_commands
+from rayft.actors.database.state_machine.job_board import JobBoard
 from rayft.actors.database.storage.log_file import decode_entries
 from rayft.actors.tools import job_reporter
 from rayft.actors.tools.backup import log_archive
@@ -242,7 +243,11 @@ def test_what_earlier_releases_need(site, monkeypatch, tmp_path, capsys) -> None
     site.settle()
     assert [job["name"] for job in site.jobs() if job["kind"] == "archive"] == [None]
     site.age(2 * DAY)  # an archive that never reported is given up
-    monkeypatch.setattr(formats, "JOBS", formats.NEWEST + 1)
+
+    def refuse(*_):
+        formats.require(formats.NEWEST, formats.OLDEST_PEER, "A change of jobs")
+
+    monkeypatch.setattr(JobBoard, "_report", refuse)  # as 0.9.0 does during its upgrade
     assert backup([f"{tmp_path}/", "--expect_every=1d", site.flag]) == 0
     assert "job" not in capsys.readouterr().err
     assert site.states() == [("backup", "done")]
