@@ -81,9 +81,7 @@ PART ?= 1/1
 writes:
 	$(PYTHON) -m tests.queries.differential.writes --part $(PART)
 
-# Generated statements on this version and on the last two releases: none may start to fail, change
-# its answer, or become three times slower.
-regression:
+regression:  ## compare answers, CPU time and waits with the last release
 	$(PYTHON) -m tests.queries.regression
 
 # Random transactions with random privileges, beside an administrator's without the hidden data.

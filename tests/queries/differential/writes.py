@@ -142,11 +142,6 @@ SCHEMAS = {
     "unique": ("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE",),
     "indexed": ("CREATE INDEX FOR (n:N) ON (n.v)", "CREATE INDEX FOR ()-[s:S]-() ON (s.k)"),
 }
-_GRAPH = (
-    f"UNWIND range(0, {_NODES - 1}) AS i CREATE (:N {{id: i, v: i % 5, w: i % 3}})",
-    "MATCH (a:N), (b:N {id: a.id + 1}) CREATE (a)-[:R {i: a.id, v: 1}]->(b)",
-    "MATCH (n:N) WHERE n.id % 4 = 0 SET n:Hot",
-)
 _START = "UNWIND $rows AS x MATCH (a)-[r:R {i: x.r}]->(b) WITH x, a, r, b ORDER BY x.i "
 # A first run, which has batches and generated pieces; batches alone; and a generated statement.
 WAYS = {"first": Policy(None, 0, adaptive=False), "batches": NEVER, "generated": ALWAYS}
@@ -166,9 +161,18 @@ _ARGUMENTS = {
 }
 
 
+def graph_script(schema: str, nodes: int = _NODES) -> list[str]:
+    return [
+        *SCHEMAS[schema],
+        f"UNWIND range(0, {nodes - 1}) AS i CREATE (:N {{id: i, v: i % 5, w: i % 3}})",
+        "MATCH (a:N), (b:N {id: a.id + 1}) CREATE (a)-[:R {i: a.id, v: 1}]->(b)",
+        "MATCH (n:N) WHERE n.id % 4 = 0 SET n:Hot",
+    ]
+
+
 @cache
 def _graph(schema: str) -> Graph:
-    return Graph(*SCHEMAS[schema], *_GRAPH)
+    return Graph(*graph_script(schema))
 
 
 @cache

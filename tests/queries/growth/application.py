@@ -6,11 +6,12 @@ sells every product, everybody follows user 0, and there are always five countri
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Any
 
 from tests.queries.growth.work import Database
 
-__all__ = ["PARAMETERS", "with_data", "with_indexes"]
+__all__ = ["INDEXES", "PARAMETERS", "data_script", "with_data", "with_indexes"]
 
 _KEYED = (
     "User",
@@ -29,7 +30,7 @@ _KEYED = (
     "Tag",
 )
 _CONSTRAINTS = [f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.id IS UNIQUE" for label in _KEYED]
-_INDEXES = [
+INDEXES = [
     "CREATE CONSTRAINT FOR (n:User) REQUIRE n.email IS UNIQUE",
     "CREATE CONSTRAINT FOR (n:Product) REQUIRE n.sku IS UNIQUE",
     "CREATE CONSTRAINT FOR (n:Tag) REQUIRE n.name IS UNIQUE",
@@ -117,29 +118,33 @@ PARAMETERS: dict[str, Any] = {
 }
 
 
+def data_script(users: int) -> Iterator[tuple[str, dict[str, Any]]]:
+    """The statements, with their parameters, that make the graph for a number of users."""
+    for text in _CONSTRAINTS:
+        yield text, {}
+    yield "CREATE (:Shop {id: 0}) FOREACH (i IN range(0, 4) | CREATE (:Country {id: i}))", {}
+    for label, share, properties in _NODES:
+        text = f"UNWIND range(0, $count - 1) AS i CREATE (:{label} {{id: i, {properties}}})"
+        yield text, {"count": users * share // 10, "n": users}
+    for source, relationship, target, ids in _RELATIONSHIPS:
+        text = (
+            f"MATCH (a:{source}) WITH a, a.id AS i UNWIND {ids} AS j WITH DISTINCT a, i, j"
+            f" MATCH (b:{target} {{id: j}}) CREATE (a)-[:{relationship}]->(b)"
+        )
+        yield text, {"n": users}
+
+
 def with_data(users: int) -> Database:
     """The graph for the given number of users, with no indexes but those on ids."""
     database = Database()
-    for text in _CONSTRAINTS:
-        database.load(text, {})
-    database.load(
-        "CREATE (:Shop {id: 0}) FOREACH (i IN range(0, 4) | CREATE (:Country {id: i}))", {}
-    )
-    for label, share, properties in _NODES:
-        text = f"UNWIND range(0, $count - 1) AS i CREATE (:{label} {{id: i, {properties}}})"
-        database.load(text, {"count": users * share // 10, "n": users})
-    for source, relationship, target, ids in _RELATIONSHIPS:
-        database.load(
-            f"MATCH (a:{source}) WITH a, a.id AS i UNWIND {ids} AS j WITH DISTINCT a, i, j"
-            f" MATCH (b:{target} {{id: j}}) CREATE (a)-[:{relationship}]->(b)",
-            {"n": users},
-        )
+    for text, parameters in data_script(users):
+        database.load(text, parameters)
     return database
 
 
 def with_indexes(database: Database) -> Database:
     """A copy with the indexes that the applications would have."""
     indexed = database.copy()
-    for text in _INDEXES:
+    for text in INDEXES:
         indexed.load(text, {})
     return indexed

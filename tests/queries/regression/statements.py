@@ -9,7 +9,8 @@ relationship to an order without items has the ``weight`` 0, and an ``open`` tha
 from __future__ import annotations
 
 from random import Random
-from typing import NamedTuple
+
+from tests.queries.regression.versions import Statement
 
 _CITIES = 50
 # What the statements that write may have changed.
@@ -17,12 +18,6 @@ _CHECK = (
     "MATCH (n:Marked) RETURN count(*), sum(n.id), sum(n.mark), sum(n.age),"
     " sum(COUNT { (n)-[:NOTED]-() }), COUNT { (:Order) }, COUNT { ()-[:KNOWS]->() }"
 )
-
-
-class Statement(NamedTuple):
-    text: str
-    parameters: dict
-    check: str = ""  # of a statement that writes, one that reads the result
 
 
 def graph_script(people: int) -> list[Statement]:

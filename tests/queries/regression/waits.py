@@ -1,0 +1,103 @@
+"""Runs one mix of long and short work: ``python -P waits.py SOURCE MIX DIRECTORY``.
+
+It prints the longest time in seconds that a short statement took, or had waited for at the end.
+This file uses only public names, so it runs on every release.
+"""
+
+import os
+import sys
+import threading
+import time
+import traceback
+
+WORK = "UNWIND range(1, $n) AS a UNWIND range(1, 1000) AS b RETURN sum(size(toString(a * b) + 'x'))"
+SHORT = 200
+ENDLESS = 1_000_000
+HEAD_START_SECONDS = 6
+PATIENCE_SECONDS = 12
+
+
+class Clients:
+    """Threads that use one database, and the times of their short statements."""
+
+    def __init__(self, db):
+        self.db = db
+        self._spans = []
+        self._short = []
+
+    def run_long(self, *texts):
+        for text in texts:
+            threading.Thread(target=lambda text=text: self.db.query(text, n=ENDLESS).all()).start()
+        time.sleep(HEAD_START_SECONDS)
+
+    def run_short(self, work, times=1):
+        def repeat():
+            for _ in range(times):
+                span = [time.monotonic(), None]
+                self._spans.append(span)
+                work()
+                span[1] = time.monotonic()
+
+        self._short.append(threading.Thread(target=repeat))
+        self._short[-1].start()
+
+    def longest_wait(self):
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        for thread in self._short:
+            thread.join(max(0, deadline - time.monotonic()))
+        return max((ended or time.monotonic()) - began for began, ended in self._spans)
+
+
+def same_text_with_small_parameters(clients):
+    clients.run_long(WORK)
+    for _ in range(12):
+        clients.run_short(lambda: clients.db.query(WORK, n=SHORT).all())
+
+
+def new_statement_beside_reports(clients):
+    clients.run_long(*(f"{WORK} AS report{number}" for number in range(4)))
+    clients.run_short(lambda: clients.db.query(WORK, n=SHORT).all())
+
+
+def writes_beside_reports(clients):
+    db = clients.db
+    db.query("CREATE INDEX FOR (n:N) ON (n.id)")
+    db.query("UNWIND range(1, 100000) AS i CREATE (:N {id: i, v: 0})")
+    clients.run_long(*(f"{WORK} AS report{number}" for number in range(4)))
+    clients.run_short(lambda: db.query("MATCH (n:N) SET n.v = size(toString(n.id * n.v) + 'x')"))
+    clients.run_short(lambda: db.query("MATCH (n:N {id: 7}) SET n.v = n.v + 1"), times=50)
+
+
+def transactions_beside_single_statements(clients):
+    def second_statement(transaction):
+        transaction.query("RETURN 1").all()
+        transaction.query(WORK, n=SHORT).all()
+
+    for _ in range(6):
+        clients.run_short(lambda: clients.db.execute_read(second_statement), times=1_000)
+        clients.run_short(lambda: clients.db.query(WORK, n=SHORT).all(), times=1_000)
+
+
+MIXES = (
+    same_text_with_small_parameters,
+    new_statement_beside_reports,
+    writes_beside_reports,
+    transactions_beside_single_statements,
+)
+
+
+def fail(error):
+    traceback.print_exception(error)
+    os._exit(1)
+
+
+if __name__ == "__main__":
+    source, number, directory = sys.argv[1:]
+    sys.path.insert(0, source)
+    import rayft
+
+    threading.excepthook = lambda raised: fail(raised.exc_value)
+    clients = Clients(rayft.open(directory))
+    MIXES[int(number)](clients)
+    print(clients.longest_wait(), flush=True)
+    os._exit(0)  # the long statements are still running
