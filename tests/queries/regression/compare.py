@@ -69,6 +69,8 @@ def verdict(statement, current, release, seconds_max, *, timed) -> Verdict:
 
 
 def _difference(before, now) -> str:
+    if now.status == "crashed":
+        return "CRASHES"
     if now.status == "stopped" and before.status == "answered":
         return ""  # the times decide
     if (now.status, now.detail) == (before.status, before.detail):

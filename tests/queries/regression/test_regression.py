@@ -20,6 +20,7 @@ from tests.queries.regression.versions import (
 
 ANSWERED = Outcome("answered", "1", 0.02)
 FAILED = Outcome("failed", "ArithmeticError", 0)
+CRASHED = Outcome("crashed", "KeyError", 0)
 STOPPED = Outcome("stopped", "", 2)
 
 
@@ -58,6 +59,7 @@ def test_an_outcome_shows_the_stored_graph_and_leaves_it_unchanged(current):
         (ANSWERED, FAILED, "FAILS"),
         (STOPPED, FAILED, "FAILS"),
         (STOPPED, ANSWERED, "too long for the release"),
+        (CRASHED, CRASHED, "CRASHES"),
         (FAILED, FAILED, "fails as before"),
         (FAILED, Outcome("failed", "TypeError", 0), "OTHER-ERROR"),
         (FAILED, ANSWERED, "NO-LONGER-FAILS"),

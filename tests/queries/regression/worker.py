@@ -112,7 +112,7 @@ class Database:
         rows = result.rows()
         root = transaction.root
         seconds = time.thread_time() - began
-        rows = [repr(plain(dict(zip(prepared.columns, row, strict=False)))) for row in rows]
+        rows = [repr(plain(dict(zip(result.fields, row, strict=True)))) for row in rows]
         if "ORDER BY" not in text:
             rows.sort()
         detail = f"{len(rows)} rows ({digest(rows)}): {', '.join(rows[:9])[:80]}"
