@@ -31,7 +31,7 @@ class NoteKind(StrEnum):
     SLOW = "slow"  # its disk, host or network is slow; it still counts for a majority
     MEMORY = "memory"
     STANDBY = "standby"  # this standby lags behind its source, or cannot follow it
-    STUCK = "stuck"  # background work in a database or a gateway is stalled, whichever server leads
+    STUCK = "stuck"  # background work, a gateway, an index or a function needs attention
     AUTHENTICATION = "authentication"  # the server asks for no password
 
 

@@ -72,6 +72,7 @@ from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import DENSE_CELLS_MIN, by_name
 from rayft.graph.storage.cells.tagged_cells import TagArray, TaggedCells
 from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.range_building import entry_batches
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
 from rayft.graph.storage.schema import (
@@ -88,7 +89,7 @@ from rayft.graph.storage.schema import (
 )
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import ByteReader, write_options, write_vector
-from rayft.graph.storage.writes.index_upkeep import build_index, entry_batches
+from rayft.graph.storage.writes.index_upkeep import build_index
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["VERSION", "describe", "described", "read_snapshot", "write_snapshot"]

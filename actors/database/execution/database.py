@@ -506,6 +506,11 @@ class ServerDatabase:
         adopt_pieces(self.head, start, equal)
         self._show_head()
 
+    def show_rebuilt_index(self) -> None:
+        """Give readers and the next checkpoint an index that the head has built again."""
+        self.set_changed()
+        self._show_head()
+
     def take_turn_to_reopen(self) -> bool:
         """Whether enough of the open graph is new that it pays to reopen it from its files.
 

@@ -62,6 +62,8 @@ class DamageReport(_Note, tag=5, frozen=True):
     """Reports damage or an unresponsive gateway to the leader. An empty report clears them."""
 
     notes: tuple[ServerNote, ...]
+    # Whether the notes are about indexes and functions instead. The leader keeps those apart.
+    are_findings: bool = False
 
 
 RepairNote: TypeAlias = (

@@ -46,6 +46,7 @@ from rayft.actors.database.server.administration_server import Administrator, Ga
 from rayft.actors.database.server.dispatch import Dispatcher
 from rayft.actors.database.server.event_loop import RaftServer
 from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
+from rayft.actors.database.server.index_watch import IndexWatch
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
 from rayft.actors.database.server.repair.repairing import Repairer
@@ -451,6 +452,8 @@ class Assembly(Keeper):
         self.upkeep: Upkeep = self.machine_thread.upkeep
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
+        save = self.reclaimer.want_checkpoint
+        self._index_watch = IndexWatch(self.replica.databases, around.spawn, around.clock, save)
         self.health = self._new_monitor()
         install, disk = self.machine_thread.install, self.directory.disk
         probe = DiskProbe(disk) if around.probes_disk else None
@@ -692,6 +695,8 @@ class Assembly(Keeper):
         self.reclaimer.sweep()
         self.parts.helper.sweep()
         self.submit(self._scrubber.sweep)
+        if self.machine.has_graph:
+            self.submit(lambda: self.machine.report_findings(self._index_watch.sweep()))
         if self.case is None:
             self.submit(self.upkeep.sweep)
         self.submit(partial(self.machine.sweep, self._around.clock()))

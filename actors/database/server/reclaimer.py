@@ -233,7 +233,7 @@ class Reclaimer:
         self._limit_log(thorough)
         self._thread.sweep(frees_memory=self._has_grown())
         if thorough or self._clock() > self._last_due:
-            self._want_last_checkpoint()
+            self.want_checkpoint()
         self._compacting = False
 
     def _pack(self, thorough: bool) -> None:
@@ -292,7 +292,8 @@ class Reclaimer:
     def _note_large_work(self) -> None:
         self._last_due = self._clock() + _CALM_SECONDS
 
-    def _want_last_checkpoint(self) -> None:
+    def want_checkpoint(self) -> None:
+        """Have a checkpoint taken soon, even if nobody writes. In the state machine's thread."""
         self._last_due = inf
         self._last_index = self._machine.replica.applied_index + 1
         self._last_deadline = self._clock() + _ENTRY_SECONDS_MAX

@@ -31,6 +31,7 @@ from rayft.actors.database.rpc.peer_messages import (
     SendNote,
     ViewsWanted,
 )
+from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commands import CommandQueue
 from rayft.actors.database.state_machine.commit.writer import Writer
@@ -104,6 +105,9 @@ class StateMachine:
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
         # The time and the notes of each server's last report.
         self._unhealthy: dict[int, tuple[float, Sequence[ServerNote]]] = {}
+        # What this server has found wrong with its indexes and functions, and the others' reports.
+        self._findings: list[str] = []
+        self._peer_findings: dict[int, tuple[float, Sequence[ServerNote]]] = {}
         self._known_cluster = replica.cluster_id, replica.format
         # The user-defined functions that the engines have loaded.
         self._functions: Mapping[str, bytes] | None = None
@@ -122,14 +126,28 @@ class StateMachine:
         return [ServerNote(NoteKind.PROBLEM, f"{text}, and no majority agrees")]
 
     def stuck(self) -> list[str]:
-        """On a leader, describe the stuck background work in open databases. Thread-safe."""
+        """Describe this server's findings, and a leader's stuck background work. Thread-safe."""
         databases, found, now = self.replica.databases, [], self._clock()
         for database in list(databases.open) if self.replica.leading_term else ():
             if database.is_open and database.is_available and database.record.number >= 0:
                 state = database.state(database.recent_root())
                 state = state._replace(has_user=self._trigger_users.has_user, now=now)
                 found += [f"in {database.name}, {text}" for p in PARTS for text in p.stuck(state)]
-        return found
+        return found + self._findings
+
+    def report_findings(self, about_indexes: list[str]) -> None:
+        """Have SHOW SERVERS show what needs attention here, but leaves the server fit to serve."""
+        before = self._findings
+        self._findings = about_indexes
+        is_follower = self.replica.soft_state.leader != self.host.server_id
+        # A leader of release 0.9.0 would show this report in place of the damage.
+        if (before or self._findings) and is_follower and not self.damage:
+            notes = tuple(_stuck_notes(self._findings.copy()))
+            self._tell_leader(DamageReport(notes, are_findings=True))
+
+    def note_findings(self, peer: int, notes: Sequence[ServerNote]) -> None:
+        """Record what another server has sent with ``report_findings``."""
+        self._peer_findings[peer] = self._clock(), notes
 
     def note_health(self, peer: int, *notes: ServerNote) -> None:
         """Record a server's health problems. A call without notes clears them."""
@@ -151,7 +169,11 @@ class StateMachine:
             own.append(ServerNote(NoteKind.MEMORY, text))
         own += self.jobs.notes()
         own += _stuck_notes(self.stuck())
-        return self.reported_problems() | ({self.host.server_id: own} if own else {})
+        reported = self.reported_problems()
+        for peer, (at, notes) in list(self._peer_findings.items()):
+            if notes and self._clock() - at < UNHEALTHY_SECONDS:
+                reported[peer] = [*reported.get(peer, ()), *notes]
+        return reported | ({self.host.server_id: own} if own else {})
 
     # ----------------------------------------------------------------- the log
 

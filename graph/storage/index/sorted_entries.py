@@ -37,7 +37,7 @@ from rayft.graph.storage.index.runs import (
 from rayft.graph.storage.index.sort_keys import END, equality_keys, plain_numbers
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["NO_ENTRIES", "SortedEntries"]
+__all__ = ["NO_ENTRIES", "Lineage", "MissingEntryError", "SortedEntries"]
 
 # The maximum number of recent entries. Each single-entry write copies their list.
 _RECENT_MAX = 256  # drawn: 2..16
@@ -55,6 +55,23 @@ Part = tuple[IndexRun, Liveness | None]
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
+class MissingEntryError(Exception):
+    """An index lacks an entry that is to be removed, and so disagrees with its graph."""
+
+
+class Lineage:
+    """What is known about all entries that descend from one build, or one opening, of an index."""
+
+    __slots__ = ("duplicates", "is_rebuilt", "is_wrong", "replacement")
+
+    def __init__(self) -> None:
+        self.is_wrong = False  # some of them have disagreed with their graph
+        self.is_rebuilt = False  # they have replaced wrong ones, which nobody has reported yet
+        self.duplicates: tuple[bytes, ...] = ()  # keys that have broken a uniqueness constraint
+        # The pieces of the last root that has replaced wrong entries, and its new entries.
+        self.replacement: tuple[tuple[object, ...], SortedEntries] | None = None
+
+
 class SortedEntries:
     """The immutable entries of a range index: keys with ids, sorted by key and then id.
 
@@ -66,26 +83,36 @@ class SortedEntries:
         stored: the names of the blocks that they were last written to, the directory last.
     """
 
-    __slots__ = ("_recent_runs", "changes", "parts", "recent", "size", "stored")
+    __slots__ = ("_recent_runs", "changes", "lineage", "parts", "recent", "size", "stored")
 
     def __init__(
-        self, parts: tuple[Part, ...], recent: list[bytes], size: int, changes: int
+        self,
+        parts: tuple[Part, ...],
+        recent: list[bytes],
+        size: int,
+        changes: int,
+        lineage: Lineage | None = None,
     ) -> None:
         self.parts = parts
         self.recent = recent
         self.size = size
         self.changes = changes
+        self.lineage = lineage or Lineage()
         self.stored: tuple[bytes, ...] = ()
         self._recent_runs: list[Part] | None = None  # ``recent`` as runs, cached for bulk lookups
 
-    # writes: an added entry must be absent, and a removed entry must be present
+    # writes: an added entry must be absent, and removing an absent one raises ``MissingEntryError``
+
+    def _successor(self, parts: tuple[Part, ...], recent: list[bytes], added: int) -> SortedEntries:
+        lineage = None if self is NO_ENTRIES else self.lineage
+        return SortedEntries(parts, recent, self.size + added, self.changes + abs(added), lineage)
 
     def with_one(self, key: bytes, owner: int) -> SortedEntries:
         parts, recent = self.parts, self.recent.copy()
         insort(recent, entry_of(key, owner))
         if len(recent) > _RECENT_MAX:
             parts, recent = _with_runs(parts, _runs_of(recent)), []
-        return SortedEntries(parts, recent, self.size + 1, self.changes + 1)
+        return self._successor(parts, recent, 1)
 
     def with_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
         parts, recent = self.parts, self.recent
@@ -95,7 +122,7 @@ class SortedEntries:
             recent = sorted(recent + entries_of(keys, owners))
             if len(recent) > _RECENT_MAX:
                 parts, recent = _with_runs(parts, _runs_of(recent)), []
-        return SortedEntries(parts, recent, self.size + len(keys), self.changes + len(keys))
+        return self._successor(parts, recent, len(keys))
 
     def without_one(self, key: bytes, owner: int) -> SortedEntries:
         entry, parts, recent = entry_of(key, owner), self.parts, self.recent
@@ -103,7 +130,7 @@ class SortedEntries:
         if place < len(recent) and recent[place] == entry:
             recent = recent.copy()
             del recent[place]
-            return SortedEntries(parts, recent, self.size - 1, self.changes + 1)
+            return self._successor(parts, recent, -1)
         for number, (run, live) in enumerate(parts):
             position = run.position_of(entry)
             if position is not None and (live is None or live.has(position)):
@@ -111,8 +138,8 @@ class SortedEntries:
                 parts = (*parts[:number], (run, left), *parts[number + 1 :])
                 if 2 * left.count < run.size:
                     parts = _compacted(parts)
-                return SortedEntries(parts, recent, self.size - 1, self.changes + 1)
-        raise AssertionError(f"the index has no entry of {owner} to remove")
+                return self._successor(parts, recent, -1)
+        raise MissingEntryError
 
     def without_many(self, keys: Sequence[bytes], owners: IntArray) -> SortedEntries:
         if len(keys) <= _FEW_ENTRIES:
@@ -128,10 +155,33 @@ class SortedEntries:
                 if run.width_class == width and len(found := run.positions_of(array, live)):
                     parts[number] = run, (live or Liveness.full(run.size)).without(found)
         size = len(recent) + sum(map(_live_count, parts))
-        assert size == self.size - len(keys), "the index lacks entries that are to be removed"
-        return SortedEntries(_compacted(parts), recent, size, self.changes + len(keys))
+        if size != self.size - len(keys):
+            raise MissingEntryError
+        return self._successor(_compacted(parts), recent, -len(keys))
+
+    def merged(self) -> SortedEntries:
+        """Return the same entries in one run for each width class."""
+        whole: dict[int, IndexRun] = {}
+        for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.parts[::-1]]:
+            smaller = whole.get(run.width_class)
+            whole[run.width_class] = (
+                IndexRun(*run.between(0, run.size, live))
+                if smaller is None
+                else run.merged(live, smaller)
+            )
+        return self._successor(_with_runs((), whole.values()), [], 0)
 
     # equality
+
+    def has_all(self, keys: Sequence[bytes], owners: IntArray) -> bool:
+        """Whether each of the distinct ``owners`` has an entry with its key."""
+        older = sorted(set(entries_of(keys, owners)).difference(self.recent))
+        return not older or len(older) == sum(
+            len(run.positions_of(array, live))
+            for width, _, array in by_width_class(older)
+            for run, live in self.parts
+            if run.width_class == width
+        )
 
     def ids_with(self, key: bytes, unique: bool = False) -> list[int]:
         """Return the sorted ids that have ``key``. With ``unique``, stop at the first match."""
@@ -252,15 +302,7 @@ class SortedEntries:
 
     def repeated_keys(self) -> Iterator[bytes]:
         """Yield each key that several entries of the index have."""
-        whole: dict[int, IndexRun] = {}
-        for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.parts[::-1]]:
-            smaller = whole.get(run.width_class)
-            whole[run.width_class] = (
-                IndexRun(*run.between(0, run.size, live))
-                if smaller is None
-                else run.merged(live, smaller)
-            )
-        for run in whole.values():
+        for run, _ in self.merged().parts:
             yield from run.repeated_keys()
 
     def distinct_keys(self) -> float:

@@ -22,6 +22,7 @@ from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box, find_points
+from rayft.graph.storage.index.range_building import FINDINGS, rebuilt_entries
 from rayft.graph.storage.index.ranges import RangeIndex, RangeShape
 from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
 from rayft.graph.storage.index.segments import DamagedSegmentError
@@ -109,11 +110,40 @@ class IndexReads(Reads):
     def index_size(self, index: IndexInfo) -> int:
         """Count the indexed entities: exactly for a range index, otherwise as an upper bound."""
         owner = self.serving_index(index)
-        return self.ranges[owner.info.name].size if owner.ordered else self.live_max(owner)
+        return self.exact_entries(owner.info.name).size if owner.ordered else self.live_max(owner)
 
     def range_entries(self, index: IndexInfo) -> SortedEntries:
         """The entries of a range index. Raises ``SchemaError`` if the index has gone."""
-        return self.ranges.get(index.name) or self.ranges[self.serving_index(index).info.name]
+        name = index.name if index.name in self.ranges else self.serving_index(index).info.name
+        return self.exact_entries(name)
+
+    # range indexes that disagree with the graph (``range_building.py``)
+
+    def exact_entries(self, name: str) -> SortedEntries:
+        """The entries of a range index, which are built again first if they have proved wrong."""
+        entries = self.ranges[name]
+        if entries.lineage.is_wrong:
+            index = self.schema.indexes[name]
+            frozen = self.fork()  # nobody changes the pieces of this fork in place
+            members = frozen.labels_members if index.info.entity == NODE else frozen.table
+            pieces = members, frozen._columns_of(index.info)
+            entries = rebuilt_entries(frozen, index, entries.lineage, pieces)
+            # Other threads may be reading or forking the old dictionary.
+            self.ranges = {**self.ranges, name: entries}
+            FINDINGS.count += 1
+        return entries
+
+    def distrust_index(self, name: str) -> None:
+        """Mark a range index as wrong, here and in all related roots. Any thread may call this."""
+        if self.ranges[name] is NO_ENTRIES:  # which unrelated indexes share
+            self.ranges = {**self.ranges, name: SortedEntries((), [], 0, 0)}
+        self.ranges[name].lineage.is_wrong = True
+        FINDINGS.count += 1
+
+    def rebuild_wrong_indexes(self) -> None:
+        """Build again all range indexes that have proved wrong."""
+        for name in list(self.ranges):
+            self.exact_entries(name)
 
     # equality
 
@@ -146,7 +176,7 @@ class IndexReads(Reads):
     def index_lookup_one(self, index: IndexInfo, values: Sequence[Any]) -> list[int]:
         """Return the sorted ids of the entities whose indexed properties equal ``values``."""
         entries = self.ranges.get(index.name)
-        if entries is None:
+        if entries is None or entries.lineage.is_wrong:
             owner = self.serving_index(index)
             return self.lookup_key(
                 owner, equality_key(values) if owner.ordered else owner.key(values)
@@ -159,7 +189,7 @@ class IndexReads(Reads):
         if key is None:
             return []
         if index.ordered:
-            return self.ranges[index.info.name].ids_with(key, self._is_unique(index.info))
+            return self.exact_entries(index.info.name).ids_with(key, self._is_unique(index.info))
         while True:
             parts = self.search_parts(index)
             assert isinstance(index, SearchIndex), "every other index has parts"

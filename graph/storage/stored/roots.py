@@ -106,7 +106,7 @@ def write_root(root: Root, sink: Sink, *, with_searches: bool = False) -> Steps[
         yield from write_groups(side, sink, top)
     for index in root.schema.ordered:
         assert isinstance(index, RangeIndex)
-        entries = root.ranges[index.info.name]
+        entries = root.exact_entries(index.info.name)
         top.numbers(index.distinct_keys(entries))
         top.directories.append((yield from write_entries(entries, sink)))
     yield from _write_changes(root.changes, sink, top)

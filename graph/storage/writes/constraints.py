@@ -76,14 +76,27 @@ def _check_unique(
     seen.update(keys)
     if len(seen) < before + len(keys):
         raise _claimed_twice(root, steps, rule)
-    entries, holders = root.ranges[rule.name], list[int]()
+    holder = _other_holder(root, rows, keys)
+    if holder is None:
+        return
+    index = root.schema.indexes[rule.name]
+    if not (root.is_member(rule, holder) and root.entry_key(index, holder) in keys):
+        root.distrust_index(rule.name)
+        holder = _other_holder(root, rows, keys)
+    if holder is not None:
+        raise _taken(index, holder, root.indexed_values(rule, holder))
+
+
+def _other_holder(root: IndexReads, rows: ConstrainedEntities, keys: list[bytes]) -> int | None:
+    """An entity that has one of ``keys`` according to the index, and keeps it after the write."""
+    entries = root.exact_entries(rows.rule.name)
+    holders: list[int] = []
     if type(rows.ids) is list:
         for key in keys:
             holders += entries.ids_with(key, unique=True)
     else:
         holders = entries.lookup(keys, unique=True)[1].tolist()
-    for holder in filterfalse(rows.replaced.__contains__, holders):
-        raise _taken(root.schema.indexes[rule.name], holder, root.indexed_values(rule, holder))
+    return next(filterfalse(rows.replaced.__contains__, holders), None) if holders else None
 
 
 def _claimed_twice(root: IndexReads, steps: Sequence[Step], rule: ConstraintInfo) -> Exception:

@@ -4,6 +4,9 @@ New entities are indexed with the values in the operation that creates them. For
 the keys are read from the root before the change (``entries_before``) and after it
 (``update_entries``). A range index replaces the old entry at once. A search index only records the
 changed ids (``search_entries.py``).
+
+A range index that lacks an old entry is marked as wrong, and the write goes on. ``apply`` builds
+that index again at the end.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import PointIndex
+from rayft.graph.storage.index.range_building import without_missing
 from rayft.graph.storage.index.ranges import PathIndex, RangeIndex
 from rayft.graph.storage.index.search_entries import (
     Filling,
@@ -31,7 +35,7 @@ from rayft.graph.storage.index.search_entries import (
     SearchIndex,
     Tree,
 )
-from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
+from rayft.graph.storage.index.sorted_entries import MissingEntryError
 from rayft.graph.storage.index.text_keys import TextIndex
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex
@@ -46,8 +50,6 @@ __all__ = [
     "build_index",
     "enter_new",
     "entries_before",
-    "entries_of",
-    "entry_batches",
     "index_created",
     "members_of",
     "new_index",
@@ -119,27 +121,6 @@ def _batches(root: IndexReads, info: IndexInfo, rows: int) -> Iterator[IntArray]
 def _enter(root: IndexReads, index: SearchIndex, ids: IntArray, filling: Filling) -> None:
     index.size += index.enter(root, ids, filling)
     BUILDING.progress += 1
-
-
-def entries_of(root: IndexReads, index: Index) -> SortedEntries:
-    """Build all entries of a range index by scanning ``root``."""
-    entries = NO_ENTRIES
-    for keys, ids in entry_batches(root, index):
-        entries = entries.with_many(keys, ids)
-    return entries
-
-
-def entry_batches(root: IndexReads, index: Index) -> Iterator[tuple[list[bytes], IntArray]]:
-    """Scan ``root``, and yield batches of (index keys, entity ids) for a range index."""
-    for ids in members_of(root, index.info) if root.live_max(index) else ():
-        yield _without_missing(root.entry_keys(index, ids), ids)
-
-
-def _without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArray]:
-    """The keys that are not None, and their ids."""
-    if all(keys):
-        return keys, ids
-    return list(filter(None, keys)), ids[np.array(list(map(bool, keys)), dtype=np.bool_)]
 
 
 def _fill(
@@ -280,7 +261,11 @@ def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: An
         name = index.info.name
         entries = root.ranges[name]
         if old is not None:
-            entries = entries.without_one(old, owner)
+            try:
+                entries = entries.without_one(old, owner)
+            except MissingEntryError:
+                root.distrust_index(name)
+                return
         root.ranges[name] = entries if new is None else entries.with_one(new, owner)
 
 
@@ -291,7 +276,7 @@ def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelati
     elif index.ordered:
         name = index.info.name
         for keys, ids in _created_keys(index, op):
-            root.ranges[name] = root.ranges[name].with_many(*_without_missing(keys, ids))
+            root.ranges[name] = root.ranges[name].with_many(*without_missing(keys, ids))
 
 
 # Tuples of (index, the id or ids that will change, the result of ``_held`` before the change).
@@ -343,8 +328,12 @@ def _update_many(root: IndexReads, index: Index, ids: IntArray, old: list[Key | 
     changed = list(map(operator.ne, old, new))
     if any(changed):
         ids, name = ids[np.array(changed, dtype=np.bool_)], index.info.name
-        left = root.ranges[name].without_many(*_without_missing(list(compress(old, changed)), ids))
-        root.ranges[name] = left.with_many(*_without_missing(list(compress(new, changed)), ids))
+        try:
+            left = root.ranges[name].without_many(*without_missing([*compress(old, changed)], ids))
+        except MissingEntryError:
+            root.distrust_index(name)
+        else:
+            root.ranges[name] = left.with_many(*without_missing([*compress(new, changed)], ids))
 
 
 def _member_key(root: IndexReads, index: Index, owner: int) -> Key | None:

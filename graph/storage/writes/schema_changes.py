@@ -31,6 +31,7 @@ from rayft.graph.storage.base.forked_dict import forked
 from rayft.graph.storage.base.nested_values import is_path, top_keys_of
 from rayft.graph.storage.base.property_types import joined_types, shown_value
 from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.range_building import entries_of
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.reading.indexes import IndexReads
@@ -71,7 +72,7 @@ from rayft.graph.storage.write_set import (
 )
 from rayft.graph.storage.writes.constraints import check_values
 from rayft.graph.storage.writes.element_types import check_compatible, check_stored_data
-from rayft.graph.storage.writes.index_upkeep import build_index, entries_of
+from rayft.graph.storage.writes.index_upkeep import build_index
 
 __all__ = ["apply_schema", "index_in_the_way"]
 

@@ -140,7 +140,9 @@ class Repairer:
             self._databases.suspend_without_past()
 
     def on_note(self, peer: int, note: RepairNote) -> None:
-        if isinstance(note, DamageReport):
+        if isinstance(note, DamageReport) and note.are_findings:
+            self._machine.note_findings(peer, note.notes)
+        elif isinstance(note, DamageReport):
             self._machine.note_health(peer, *note.notes)
         elif isinstance(note, BlocksWanted):
             self._send(peer, self._lending.blocks(peer, note))
@@ -385,7 +387,7 @@ class Repairer:
             self._hand_over_at = inf
             return
         self._hand_over_at = min(self._hand_over_at, now + HAND_OVER_SECONDS)
-        unfit = {*machine.unhealthy(), *machine.host.witnesses()}
+        unfit = {*machine.reported_problems(), *machine.host.witnesses()}
         fit = (set(self._peers()) & set(machine.host.voters())) - unfit
         if fit and now >= self._hand_over_at:
             self._hand_over_at = inf

@@ -1,0 +1,123 @@
+"""Builds the entries of a range index from a graph: at first, and again if they prove wrong.
+
+Whoever finds that entries disagree with their graph marks their ``Lineage`` as wrong. That reaches
+all roots whose entries have the same origin: views, open transactions and branches. None of them
+uses those entries again. Each builds its own at its next lookup (``IndexReads.exact_entries``).
+"""
+
+from __future__ import annotations
+
+import operator
+import threading
+from collections.abc import Iterator
+from typing import Any, Protocol
+
+import numpy as np
+
+from rayft._dataclasses import dataclass
+from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.ranges import complete
+from rayft.graph.storage.index.sorted_entries import Lineage, SortedEntries
+from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.values.vector import IntArray
+
+__all__ = [
+    "FINDINGS",
+    "entries_of",
+    "entry_batches",
+    "note_duplicate",
+    "rebuilt_entries",
+    "without_missing",
+]
+
+# Entities read at a time while an index is filled.
+_SCAN_ROWS = 16_384  # drawn: 1..16
+# The number of duplicate keys that are remembered for each index. A later check finds the others.
+_DUPLICATES_MAX = 100
+# One index is rebuilt at a time, which limits the memory, and lets equal roots share the result.
+_rebuilding = threading.Lock()
+
+
+@dataclass
+class Findings:
+    """A process-wide counter that rises with each wrong index, rebuild and duplicate key.
+
+    While it stays the same, nobody needs to look through the indexes for such things.
+    """
+
+    count: int = 0
+
+
+FINDINGS = Findings()
+
+
+class IndexedGraph(Protocol):
+    """The read methods of a root from which a range index is built."""
+
+    def scan_members(
+        self, rule: IndexInfo, start: int, limit: int
+    ) -> tuple[IntArray, int | None]: ...
+
+    def entry_key(self, index: Index, owner: int) -> Key | None: ...
+
+    def entry_keys(self, index: Index, ids: IntArray) -> list[Key | None]: ...
+
+    def live_max(self, index: Index) -> int: ...
+
+
+def entries_of(root: IndexedGraph, index: Index) -> SortedEntries:
+    """Build all entries of a range index by scanning ``root``."""
+    entries = SortedEntries((), [], 0, 0)
+    for keys, ids in entry_batches(root, index):
+        entries = entries.with_many(keys, ids)
+    return entries
+
+
+def entry_batches(root: IndexedGraph, index: Index) -> Iterator[tuple[list[bytes], IntArray]]:
+    """Scan ``root``, and yield batches of (index keys, entity ids) for a range index."""
+    start = 0 if root.live_max(index) else None
+    while start is not None:
+        ids, start = root.scan_members(index.info, start, _SCAN_ROWS)
+        if len(ids):
+            yield without_missing(root.entry_keys(index, ids), ids)
+
+
+def without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArray]:
+    """The keys that are not None, and their ids."""
+    if all(keys):
+        return keys, ids
+    return list(filter(None, keys)), ids[np.array(list(map(bool, keys)), dtype=np.bool_)]
+
+
+def rebuilt_entries(
+    root: IndexedGraph, index: Index, wrong: Lineage, pieces: tuple[object, ...]
+) -> SortedEntries:
+    """Build the entries that replace wrong ones.
+
+    ``pieces`` are the immutable structures of ``root`` that determine the entries.
+    """
+    with _rebuilding:
+        if wrong.replacement is not None:
+            earlier_pieces, entries = wrong.replacement
+            if all(map(operator.is_, earlier_pieces, pieces)) and not entries.lineage.is_wrong:
+                return entries
+        entries = entries_of(root, index)
+        if index.unique:
+            # A wrong index may have let duplicates in. A lookup of a unique key ends at the first
+            # run that has it, so they must share a run. No merge parts them again.
+            entries = entries.merged()
+            for key in entries.repeated_keys():
+                if complete(root.entry_key(index, entries.ids_with(key)[0])):
+                    note_duplicate(entries, key)
+        entries.lineage.is_rebuilt = True
+        wrong.replacement = pieces, entries
+        return entries
+
+
+def note_duplicate(entries: SortedEntries, key: bytes) -> None:
+    """Remember that several entities have ``key``, in spite of a uniqueness constraint."""
+    lineage = entries.lineage
+    if len(lineage.duplicates) < _DUPLICATES_MAX and key not in lineage.duplicates:
+        lineage.duplicates = (*lineage.duplicates, key)
+        FINDINGS.count += 1
