@@ -62,6 +62,7 @@ class _Machine:
     """A server's dispatcher and state machine, and their ``Host``. Tasks run at once."""
 
     server_id = 1
+    failed_index = 0
     replication_timeout_s = 20.0
 
     def __init__(self, role: Role) -> None:

@@ -13,6 +13,7 @@
     │   ├── Outdated                 a newer version has written it: this one cannot go on
     │   └── ServerRemoved            its server was removed from the cluster
     ├── Diverged                     this server's graph is wrong; the process must end
+    ├── EntryFailed                  a committed log entry cannot be applied; the process must end
     ├── Restart                      not a failure: the server continues in a new process
     ├── NoDiskRoom                   a checkpoint was given up before it filled the disk
     └── DiskFailure                  a write or sync failed; the process must end
@@ -30,6 +31,7 @@ __all__ = [
     "DirectoryRefused",
     "DiskFailure",
     "Diverged",
+    "EntryFailed",
     "IdentityDamaged",
     "NoDiskRoom",
     "NoLeader",
@@ -102,6 +104,14 @@ class Diverged(RayftError):
     The process ends, and the next one is in quarantine until it has another server's state
     (``quarantine.py``).
     """
+
+
+class EntryFailed(RayftError):
+    """A committed log entry cannot be applied. With ``is_final``, a restart has not helped."""
+
+    def __init__(self, text: str, is_final: bool = False) -> None:
+        super().__init__(text)
+        self.is_final = is_final
 
 
 class Restart(RayftError):

@@ -1,4 +1,5 @@
-"""``rayft recover``: recovers a cluster that has permanently lost a majority of its servers.
+"""``rayft recover``: recovers a cluster that has permanently lost a majority of its servers,
+or whose log has an entry that no server can apply.
 
 The command works offline on one data directory. It shows the directory's state, explains what may
 be lost, and changes nothing until the operator types the cluster's id. Exit status: 0 done; 1 not
@@ -27,7 +28,8 @@ __all__ = ["recover"]
 
 
 DANGERS = """\
-Do this only if a majority of these servers is permanently lost, and if none of them is running.
+Do this only if a majority of these servers is permanently lost, or if none can apply a log entry.
+None of them may be running.
 
   * Acknowledged writes that never reached this server are lost. If several directories have
     survived, use the one with the highest last term and, among equals, the highest last index.
@@ -54,19 +56,32 @@ This cluster has several groups, and this recovers only the group of this direct
     metavar="CLUSTER_ID",
     help="Do not ask for confirmation. CLUSTER_ID is the id that this command shows.",
 )
-def _command(directory: Path, confirmed: str | None) -> None:
+@click.option(
+    "--before-entry",
+    type=click.IntRange(min=1),
+    metavar="INDEX",
+    help="Discard the log entry with this index, and all later ones. A server that cannot apply "
+    "an entry names its index.",
+)
+def _command(directory: Path, confirmed: str | None, before_entry: int | None) -> None:
     """Turn DIRECTORY, the data directory of a stopped server, into a cluster of one server.
 
-    Use this only if a majority of the cluster's servers is permanently lost.
+    Use this only if a majority of the cluster's servers is permanently lost, or if no server can
+    apply an entry of the log.
     """
     try:
-        recovery = Recovery(directory, _server_id(directory))
+        recovery = Recovery(directory, _server_id(directory), before_entry)
     except DirectoryRefused as error:
         raise click.ClickException(str(error)) from error
     try:
         found = recovery.look()
         click.echo(_described(directory, found))
         if not found.interrupted:
+            if before_entry:
+                changes = recovery.discarded()
+                click.echo(f"DISCARDED     the log entries {before_entry} to {found.last_index}")
+                for databases, count in changes.items():
+                    click.echo(f"              changes of {databases}: {count:,}")
             click.echo("\n" + DANGERS)
             if _has_groups(directory):
                 click.echo(OF_GROUPS)

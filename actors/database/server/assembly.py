@@ -57,6 +57,7 @@ from rayft.actors.database.server.stall_detector import StallDetector, WritePuls
 from rayft.actors.database.server.threads import LogThread, MachineThread, start_thread
 from rayft.actors.database.state_machine.committed_entries import unarchived_log
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
+from rayft.actors.database.state_machine.failed_entry import note_failed_index, read_failed_index
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.without_graph.log_only import LogOnlyReplica
@@ -173,6 +174,7 @@ class Assembly(Keeper):
         self.server_id = settings.server_id
         self.replication_timeout_s = settings.replication_timeout_ms / 1000
         self.directory = directory
+        self.failed_index = read_failed_index(directory.disk)
         self._links = links
         self.mailbox = mailbox
         self.post, self.post_applied = mailbox.post, mailbox.post_applied
@@ -602,6 +604,9 @@ class Assembly(Keeper):
 
     def diverged(self, divergence: Divergence) -> None:
         open_case(self.directory.disk, divergence, self._time())
+
+    def entry_failed(self, index: int) -> None:
+        note_failed_index(self.directory.disk, index)
 
     def send_image(self, peer: int, wanted: ImageWanted) -> None:
         self.log_thread.send_image(peer, wanted, self.machine_thread.save_now)

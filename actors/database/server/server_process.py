@@ -28,7 +28,15 @@ from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before 
 # isort: split
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.clock import next_round, server_clock
-from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
+from rayft.actors.base.errors import (
+    DirectoryRefused,
+    DiskFailure,
+    Diverged,
+    EntryFailed,
+    Outdated,
+    Restart,
+    ServerRemoved,
+)
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
 from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.databases.catalog import Catalog
@@ -80,6 +88,7 @@ __all__ = ["ServerProcess"]
 
 EXIT_STATUS_FAILURE = 70  # sysexits.h: internal software error
 EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
+FAILED = "failed"  # the kind of verdict for a log entry that cannot be applied
 HANDOVER_POLL_SECONDS = 0.005
 HANDOVER_TRIES = 4
 SWEEP_SECONDS = 0.5
@@ -435,10 +444,14 @@ class ServerProcess:
         if isinstance(error, Outdated):
             self._end(OUTDATED, str(error))
             return
-        if isinstance(error, Restart):
-            log.warning("starting again", reason=str(error))
+        if isinstance(error, EntryFailed) and error.is_final:
+            self._end(FAILED, str(error))
+            return
+        if isinstance(error, Restart | EntryFailed | Diverged):
             with suppress(DiskFailure):  # if this fails, the supervisor reports the server as dead
                 self._directory.note_restart(str(error))
+        if isinstance(error, Restart):
+            log.warning("starting again", reason=str(error))
             os._exit(EXIT_STATUS_RESTART)
         log.critical("server failed", error=repr(error), exc_info=error)
         os._exit(EXIT_STATUS_FAILURE)

@@ -23,6 +23,8 @@ class Host(Protocol):
     server_id: int
     # The leader accepts no new writes while a proposal has been uncommitted for longer than this.
     replication_timeout_s: float
+    # The index of the last entry that an earlier process could not apply, or 0.
+    failed_index: int
 
     def post(self, event: Any) -> None:
         """Put an event into the server's mailbox."""
@@ -64,6 +66,9 @@ class Host(Protocol):
 
     def diverged(self, divergence: Divergence) -> None:
         """Record that this server's graph has diverged. The caller then raises ``Diverged``."""
+
+    def entry_failed(self, index: int) -> None:
+        """Record the ``failed_index`` of the next process. The caller then ends this one."""
 
     def send_image(self, peer: int, wanted: ImageWanted) -> None:
         """Send a piece of a snapshot to a witness, or to a server in quarantine."""

@@ -4,7 +4,8 @@ Raft alone cannot do this, and rightly: a minority does not know what the others
 So a person decides, on one surviving directory, with the server stopped, and this happens:
 
 1. The state is built from the newest snapshot and *all* entries of the log after it, committed or
-   not: what this server has is kept, what it never got is lost.
+   not: what this server has is kept, what it never got is lost. If an entry cannot be applied, the
+   person may name it, and the state then ends before it (``failed_entry.py``).
 2. A new data set is written to ``recovering/``: a snapshot of that state, one term later, in which
    this server is the only member, under a new cluster id; and a log that begins after it.
 3. The old files are moved to ``before-recovery-<time>/``, the new ones take their places, and the
@@ -21,6 +22,8 @@ from __future__ import annotations
 import json
 import os
 import secrets
+from collections import Counter
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace
 from pathlib import Path
@@ -29,6 +32,15 @@ from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.database.execution.database import owner_of
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.committed_entries import CommandAssembler
+from rayft.actors.database.state_machine.failed_entry import (
+    OTHER_CAUSES,
+    database_names,
+    databases_of,
+    failure_text,
+    note_failed_index,
+)
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.without_graph.quarantine import is_open_case
 from rayft.actors.database.storage.damage import DamageError
@@ -45,6 +57,7 @@ from rayft.actors.database.storage.wal import Recovered, WriteAheadLog
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.cdc.change_log import OFF
 
 __all__ = ["RECOVERING", "Findings", "Recovery"]
@@ -85,16 +98,19 @@ class _RecoveryPlan:
 class Recovery:
     """The recovery of one directory. It holds the directory's lock until ``close``.
 
+    With ``before_entry``, the log entry of that index and all later ones are discarded.
+
     Raises:
         DirectoryRefused: the directory is in use, foreign or damaged, or its server has diverged.
         CorruptionError: the log or the snapshot was written by a later version.
         DiskFailure: a write failed; run it again.
     """
 
-    def __init__(self, path: Path, server_id: int) -> None:
+    def __init__(self, path: Path, server_id: int, before_entry: int | None = None) -> None:
         if DataDirectory.inspect(path, server_id) is None:
             raise DirectoryRefused(f"{path} is not a data directory of rayft: nothing to recover.")
         self.path = path
+        self._before_entry = before_entry
         self.damaged: list[str] = []  # the databases that ``run`` could not recover
         root, self._lock = DataDirectory.open_locked(path)
         try:
@@ -154,6 +170,27 @@ class Recovery:
             interrupted=False,
             damage=recovered.damage if recovered.has_lost_entries else "",
         )
+
+    def discarded(self) -> Counter[str]:
+        """How many changes of each database ``before_entry`` discards. This replays the log."""
+        _, restored = self._read()
+        replica = self._state(restored)
+        counts: Counter[str] = Counter()
+        for committed in CommandAssembler().of(restored.entries):
+            if committed.index > replica.applied_index:
+                counts.update(_changed_by(committed.payload, replica))
+        return counts
+
+    def _kept(self, restored: Restored) -> Sequence[Entry]:
+        if self._before_entry is None:
+            return restored.entries
+        first = restored.snapshot.index + 1
+        if not 0 <= self._before_entry - first < len(restored.entries):
+            raise DirectoryRefused(
+                f"{self.path} has no log entry {self._before_entry} after its snapshot. Name the "
+                "entry and the directory of the server that has stopped. Nothing was changed."
+            )
+        return restored.entries[: self._before_entry - first]
 
     def _read(self) -> tuple[Recovered, Restored]:
         missing = [part for part in _PARTS if not self._disk.root.is_folder(part)]
@@ -249,8 +286,17 @@ class Recovery:
             snapshots.blocks.damage.keeper.may_lack_blocks = True
             snapshots.blocks.correct_all()
             replica.restore(meta, roots)
-        for entry in restored.entries:
-            replica.apply(entry)
+        for entry in self._kept(restored):
+            try:
+                replica.apply(entry)
+            except OTHER_CAUSES:
+                raise
+            except Exception as error:
+                text = failure_text(entry.index, entry.index, replica.failed_databases(), error)
+                raise DirectoryRefused(
+                    f"{self.path}: {text}. Nothing was changed. To discard this entry and all "
+                    f"later ones, run the command with --before-entry {entry.index}."
+                ) from error
         return replica
 
     def _swap(self, plan: _RecoveryPlan) -> None:
@@ -275,6 +321,7 @@ class Recovery:
             witness=False,  # a witness's files also work for a server with a graph
         )
         disk.replace(_IDENTITY, identity.encode())
+        note_failed_index(disk, 0)  # the new log uses the indexes of discarded entries again
         disk.remove(_PLAN)
         root.remove_folder(RECOVERING)
 
@@ -283,6 +330,21 @@ class Recovery:
             return _RecoveryPlan(**json.loads(self._disk.read(_PLAN)))
         except FileNotFoundError:
             return None
+
+
+def _changed_by(payload: bytes, replica: Replica) -> list[str]:
+    """For each change that a client has made by a command, the name of its database."""
+    try:
+        command = log_commands.decode(payload, replica.newest_format)
+    except CorruptionError:
+        return ["an unknown database"]
+    directory = replica.databases.directory
+    numbers = databases_of(command)
+    if isinstance(command, log_commands.Transactions) and not command.databases:
+        numbers *= len(command.write_sets)
+    if not numbers and hasattr(command, "transaction"):
+        return [database_names((), directory)]
+    return [database_names([number], directory) for number in numbers]
 
 
 def _newest_membership(restored: Restored) -> Membership | None:

@@ -49,6 +49,7 @@ from rayft.actors.database.moves.protocol import MoveStage, Transit
 from rayft.actors.database.past.past import reset_root
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
+from rayft.actors.database.state_machine.failed_entry import database_names, databases_of
 from rayft.actors.database.state_machine.gathered import PendingWriteSets, apply_logged
 from rayft.actors.database.state_machine.log_commands import (
     NOBODY,
@@ -157,6 +158,7 @@ class Replica:
         # promises to read no graph before this index is applied, except directly after a command
         # that is not a transaction.
         self.gathers_until = 0
+        self._applying: tuple[int, ...] = ()  # the numbers of the databases that are being changed
         self._gathered = PendingWriteSets()
         self._listener: Callable[[], None] | None = None
         self._time_ms = 0  # when the command that is being applied was proposed
@@ -244,12 +246,17 @@ class Replica:
         self.applied_index = entry.index
         self.applied_term = entry.term
         self.check = None
+        self._applying = ()
         speculation = self._take(entry)
         if entry.index >= self.gathers_until or self._gathered.is_full:
             self._apply_gathered()
         if self._listener is not None:
             self._listener()
         return speculation
+
+    def failed_databases(self) -> str:
+        """After ``apply`` has raised an error, name the databases that it was changing."""
+        return database_names(self._applying, self.databases.directory)
 
     def _take(self, entry: Entry) -> Speculation | None:
         ours = bool(self.pending) and entry.term == self.leading_term
@@ -328,6 +335,7 @@ class Replica:
         """Add an entry's applied write sets to the retained history of their databases."""
         for number, own in _by_number(write_sets, numbers).items():
             if (past := self.pasts.to_change(number)) is not None:
+                self._applying = (number,)
                 database = self._numbered(number)
                 # On a follower, ``view()`` would have to fork the head.
                 root = database.view() if ours else database.head
@@ -344,6 +352,7 @@ class Replica:
             self._apply_write_sets(database, write_sets)
 
     def _apply_write_sets(self, database: ServerDatabase, write_sets: Sequence[bytes]) -> None:
+        self._applying = (database.record.number,)
         if not database.is_suspended:
             try:
                 apply_logged(database.head, write_sets)
@@ -380,6 +389,7 @@ class Replica:
 
         ``ours`` says that this leader proposed it, so that its graph is in the view already.
         """
+        self._applying = databases_of(command)
         before = self.shared
         if isinstance(command, StagedPart):
             self.staged.add(command, self._command_after)

@@ -13,7 +13,7 @@ from math import inf
 from typing import NoReturn
 
 from rayft.actors.base import limits
-from rayft.actors.base.errors import Diverged
+from rayft.actors.base.errors import Diverged, EntryFailed
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
 from rayft.actors.database.execution.database import ServerDatabase, View
@@ -38,6 +38,11 @@ from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.expiry import Expiry
+from rayft.actors.database.state_machine.failed_entry import (
+    OTHER_CAUSES,
+    failure_text,
+    final_failure,
+)
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.job_board import JobBoard
 from rayft.actors.database.state_machine.kept_views import KeptViews
@@ -194,14 +199,15 @@ class StateMachine:
         # entries, and a server without a leader has no other server to send the reads to.
         if sheds := self.replica.soft_state.leader not in (0, self.host.server_id):
             self.reading.begin_applying()
-        self.replica.gathers_until = entries[-1].index
+        first = entries[0].index
+        self.replica.gathers_until = entries[-1].index if first > self.host.failed_index else 0
         for entry in entries:
             staged = self.replica.staged.size
             is_end = staged and log_commands.is_staged_transactions(entry.data)
             size = len(entry.data) + (staged if is_end else 0)
             self.executor.memory.log_bytes += size
             self.watch.applying(size)
-            speculation = self._apply_one(entry)
+            speculation = self._apply_one(entry, first)
             if speculation is not None:
                 replies += self.writer.committed(speculation, entry.index)
             elif entry.kind is EntryKind.NOOP and entry.term == self.replica.soft_state.term:
@@ -216,16 +222,17 @@ class StateMachine:
         self.executor.reply_all(replies)
         self._note_cluster()
 
-    def _apply_one(self, entry: Entry) -> Speculation | None:
-        """Apply one entry to the replica. Raises ``Diverged`` if this server's graph is wrong."""
+    def _apply_one(self, entry: Entry, first: int) -> Speculation | None:
+        """Apply one entry of a batch that begins at index ``first``.
+
+        Raises ``Diverged`` if this server's graph is wrong, and ``EntryFailed``.
+        """
         try:
             speculation = self.replica.apply(entry)
-        except CorruptionError:
-            raise  # the entry is from a newer version, so the graph has not diverged
-        except GraphError as error:
-            # The leader has executed the entry, so every server must be able to apply it.
-            text = f"log entry {entry.index} cannot be applied to this server's graph: {error}"
-            self._give_up(Divergence(entry.index, entry.index, text))
+        except OTHER_CAUSES:
+            raise
+        except Exception as error:
+            self._fail_at(first if self.replica.gathers_until else entry.index, entry.index, error)
         check = self.replica.check
         if isinstance(check, DigestAsked):
             databases = filter(None, map(self.replica.databases.get, check.databases))
@@ -439,6 +446,19 @@ class StateMachine:
     def _look_for_divergence(self) -> None:
         if (divergence := self.watch.divergence()) is not None:
             self._give_up(divergence)
+
+    def _fail_at(self, first: int, last: int, error: Exception) -> NoReturn:
+        """End this process with the next remedy for a failed entry (``failed_entry.py``)."""
+        text = failure_text(first, last, self.replica.failed_databases(), error)
+        is_repeated = last <= self.host.failed_index
+        is_refused = isinstance(error, GraphError) and not isinstance(error, CorruptionError)
+        follows = self.replica.soft_state.leader not in (0, self.host.server_id)
+        if follows and (is_repeated or is_refused):
+            self._give_up(Divergence(last, last, text))
+        if is_repeated:
+            raise final_failure(text, last) from error
+        self.host.entry_failed(last)
+        raise EntryFailed(text) from error
 
     def _give_up(self, divergence: Divergence) -> NoReturn:
         log.critical("this server has diverged and stops serving", found=divergence.found)

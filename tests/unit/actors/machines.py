@@ -45,6 +45,7 @@ class OneMachine:
     the tasks of query threads instead. A leader has a lease as long as ``leased`` is true.
     """
 
+    failed_index = 0
     replication_timeout_s = 20.0
 
     def __init__(self, server_id: int, clock: Any, new_engine: NewEngine = Engine) -> None:

@@ -1,0 +1,97 @@
+"""What a server does when a committed log entry cannot be applied. It never skips the entry.
+
+The cause may be this server's alone, or a bug that every server meets. So the server tries these
+remedies in order:
+
+1. It notes the entry's index in the file ``failed-entry``, and restarts. Up to that index, it then
+   applies the entries one by one, so a second failure names the exact entry.
+2. If another server leads, it takes that server's state (``without_graph/quarantine.py``). The
+   leader that executed the entry does not apply it, and so may have got past it. A follower whose
+   graph refuses what the leader has executed begins with this step, because it has diverged.
+3. Otherwise it stops until an operator starts it again, and keeps its files. So at least one
+   directory remains that a corrected version can open, or ``rayft recover --before-entry``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from rayft.actors.base.errors import EntryFailed, RayftError
+from rayft.actors.database.databases.directory import DatabaseDirectory
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.disk import Disk
+
+__all__ = [
+    "OTHER_CAUSES",
+    "database_names",
+    "databases_of",
+    "failure_text",
+    "final_failure",
+    "note_failed_index",
+    "read_failed_index",
+]
+
+# These errors say nothing about the entry: they are due to the host, or have remedies of their own.
+OTHER_CAUSES = (RayftError, DamageError, OSError, MemoryError)
+
+_FILE = "failed-entry"
+_CAUSE_CHARS_MAX = 300
+
+
+def note_failed_index(disk: Disk, index: int) -> None:
+    disk.replace(_FILE, b"%d\n" % index)
+
+
+def read_failed_index(disk: Disk) -> int:
+    """The index of the last entry that has failed on this server, or 0."""
+    try:
+        return int(disk.read(_FILE))
+    except (FileNotFoundError, ValueError):
+        return 0
+
+
+def databases_of(command: log_commands.Command) -> tuple[int, ...]:
+    """The numbers of the databases that a command changes."""
+    match command:
+        case log_commands.Transactions():
+            return command.databases or (0,)
+        case log_commands.RestoreEnded():
+            return (command.database,)
+        case log_commands.BranchMerged():
+            return (command.parent,)
+        case log_commands.MoveAdvanced():
+            return (command.transit.move.database,)
+        case log_commands.DatabasesChanged():
+            return *(record.number for record in command.change.stored), *command.change.dropped
+        case log_commands.PastChanged(change=change):
+            pairs = filter(None, [*change.forgotten, *change.aged, change.reset])
+            erased = () if change.erased is None else (change.erased,)
+            return *(pair[0] for pair in pairs), *erased
+    return ()
+
+
+def database_names(numbers: Iterable[int], directory: DatabaseDirectory) -> str:
+    """Name databases for an operator. The system database stands for all that is in no graph."""
+    records = {number: directory.numbered(number) for number in numbers}
+    names = [f"'{r.name}'" if r else f"number {number}" for number, r in records.items()]
+    noun = "databases" if len(names) > 1 else "database"
+    return f"the {noun} {', '.join(names) or repr('system')}"
+
+
+def failure_text(first: int, last: int, databases: str, error: Exception) -> str:
+    """Describe the failure of the entries from ``first`` to ``last``, which were applied as one."""
+    which = f"log entry {last}" if first == last else f"one of the log entries {first} to {last}"
+    cause = f"{type(error).__name__}: {error}"[:_CAUSE_CHARS_MAX]
+    return f"{which} cannot be applied to {databases} ({cause})"
+
+
+def final_failure(text: str, index: int) -> EntryFailed:
+    """The error with which a server stops after an entry's second failure."""
+    return EntryFailed(
+        f"{text}. This has happened twice, and the data is unchanged. If other servers work, start "
+        "this one again: it takes their state. Otherwise this is a bug of Rayft. Start a version "
+        "without it, or stop all servers and discard this entry and all later ones: "
+        f"rayft recover DIRECTORY --before-entry {index}, with this server's directory",
+        is_final=True,
+    )

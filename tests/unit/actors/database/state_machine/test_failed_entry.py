@@ -1,0 +1,148 @@
+"""A bug makes one log entry fail on every server: none loops, and there are ways back."""
+
+import re
+
+import pytest
+from little_cluster import LittleCluster
+
+import rayft
+from rayft.actors.base.errors import EntryFailed
+from rayft.actors.cli.backup_commands import restore
+from rayft.actors.cli.recovery_command import recover
+from rayft.actors.database.databases.changes import CreateDatabase, encode_change
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import ChangeDatabases
+from rayft.actors.database.state_machine import replica
+from rayft.actors.database.storage.disk import FileDisk
+from rayft.graph.errors import CorruptionError, GraphError
+from tests.unit.actors.tools.backup.test_wrong_clocks import Host
+
+pytestmark = pytest.mark.extended
+
+
+def add_bug(monkeypatch, error=AssertionError, write_sets_min=1):
+    apply_logged = replica.apply_logged
+
+    def faulty(root, write_sets):
+        apply_logged(root, write_sets)
+        if "Poison" in root.labels() and len(write_sets) >= write_sets_min:
+            raise error("the bug")
+
+    monkeypatch.setattr(replica, "apply_logged", faulty)
+
+
+def new_cluster(size=3, **options):
+    cluster = LittleCluster(size, **options)
+    cluster.ask(ChangeDatabases, change=encode_change(CreateDatabase("shop")))
+    cluster.write("CREATE (:Before)", database="shop")
+    return cluster
+
+
+def poison_and_stop(cluster):
+    """Return the index of the poisoned entry."""
+    index = cluster.write("CREATE (:Poison)", database="shop").index
+    cluster.write("CREATE (:After)", database="shop")
+    cluster.write("CREATE (:After)")
+    cluster.pass_time(1)
+    for server in cluster.servers.values():
+        server.die()
+    return index
+
+
+def has_ended(server):
+    return isinstance(server.ended, EntryFailed) and server.ended.is_final
+
+
+def supervise(cluster):
+    """Start servers again as the command does, and return those that have ended for good."""
+    for _ in range(8):
+        for server in cluster.servers.values():
+            if not server.alive and not has_ended(server):
+                server.start()
+        cluster.pass_time(2)
+    assert all(server.alive or has_ended(server) for server in cluster.servers.values())
+    return list(filter(has_ended, cluster.servers.values()))
+
+
+def node_counts(cluster):
+    replicas = [server.machine.replica for server in cluster.servers.values()]
+    return [each.databases.named("shop").view().node_count for each in replicas]
+
+
+def test_followers_take_the_state_of_the_leader_that_executed_the_entry(monkeypatch):
+    cluster = new_cluster()
+    add_bug(monkeypatch)
+    cluster.write("CREATE (:Poison)", database="shop")
+    for server in supervise(cluster):  # one may have been elected after its restart
+        assert cluster.write("CREATE ()").status is Status.DONE
+        server.start()
+    assert supervise(cluster) == []
+    assert node_counts(cluster) == [2, 2, 2]
+    assert cluster.write("CREATE ()").status is Status.DONE
+
+
+def test_entries_that_fail_only_together_are_applied_one_by_one(monkeypatch):
+    cluster = new_cluster()
+    poison_and_stop(cluster)
+    add_bug(monkeypatch, write_sets_min=2)
+    assert supervise(cluster) == []
+    assert node_counts(cluster) == [3, 3, 3]
+
+
+@pytest.mark.parametrize("error", [AssertionError, GraphError, CorruptionError])
+def test_the_entry_is_named_and_a_corrected_version_loses_nothing(error, monkeypatch):
+    cluster = new_cluster()
+    index = poison_and_stop(cluster)
+    add_bug(monkeypatch, error)
+    ended = supervise(cluster)
+    assert ended
+    monkeypatch.undo()
+    for server in ended:
+        assert f"log entry {index} cannot be applied to the database 'shop'" in str(server.ended)
+        server.start()
+    assert supervise(cluster) == []
+    assert node_counts(cluster) == [3, 3, 3]
+
+
+def test_recover_keeps_all_before_the_entry_and_skips_nothing_unasked(
+    tmp_path, monkeypatch, capsys
+):
+    path = tmp_path / "server_1"
+    path.mkdir()
+    cluster = new_cluster(1, disks={1: FileDisk(path)})
+    index = poison_and_stop(cluster)
+    add_bug(monkeypatch)
+    (server,) = supervise(cluster)
+    (path / "identity.json").write_bytes(server.identity.encode())
+    (path / "began-alone").touch()
+    advice = re.search(r"--before-entry \d+", str(server.ended))[0]
+    command = [str(path), "--yes-lose-data", server.identity.cluster_id]
+    for flags in ([], [f"--before-entry={index + 1}"]):
+        assert recover(command + flags) == 1
+        assert advice in capsys.readouterr().err
+    assert recover([*command, "--before-entry=999"]) == 1
+    assert "has no log entry 999" in capsys.readouterr().err
+    assert recover(command + advice.split()) == 0
+    counts = re.findall(r"changes of the database '(\w+)': (\d+)", capsys.readouterr().out)
+    assert counts == [("shop", "2"), ("neo4j", "1")]
+    with rayft.open(tmp_path, database="shop") as db:
+        db.query("CREATE (:Again)")
+        labels = db.query("MATCH (n) RETURN labels(n)[0] AS label ORDER BY label")
+        assert [row[0] for row in labels] == ["Again", "Before"]
+
+
+def test_the_archived_log_is_restored_up_to_the_entry(tmp_path, monkeypatch):
+    host = Host(tmp_path)
+
+    def day(_):
+        host.db.query("CREATE (:Before)")
+        host.db.query("CREATE (:Poison)")
+
+    with host.new_cluster():
+        host.scheduled(day, "--users", "--branches")
+        index = int(host.db.bookmark)
+    add_bug(monkeypatch)
+    with host.new_cluster():
+        flags = ["--users", "--branches", "-a", host.cluster.address()]
+        assert restore([str(tmp_path), f"--until=rayft:v1:{index - 1}", *flags]) == 0
+        assert host.db.query("MATCH (n) RETURN labels(n)").single()[0] == ["Before"]
