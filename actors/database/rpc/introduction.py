@@ -47,6 +47,7 @@ class Introduction:
     pulse: str = ""
     group: int = 0  # server: the number of its Raft group
     zone: str = ""  # server: see ``base/zones.py``
+    installation: dict[str, str] = field(default_factory=dict, compare=False)  # server: versions
 
     @property
     def name(self) -> str:

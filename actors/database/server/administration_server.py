@@ -31,6 +31,7 @@ from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.formats import installed_version
+from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import ServerNote
 from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
@@ -118,6 +119,7 @@ class PeerMet:
     version: str = ""
     witness: bool = False
     zone: str = ""
+    installation: Mapping[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -206,6 +208,7 @@ class Administrator:
         self.health = health or HealthMonitor(core, MonitorSettings(), MonitorPorts())
         version = installed_version()
         me = PeerRecord(place, alive=True, incarnation=incarnation, version=version, zone=zone)
+        me.installation = installation()
         self.met: dict[int, PeerRecord] = {core.server_id: me}
         self.refusal = ""  # if set, the reason why all changes to servers are refused
         # The addresses, by id, of servers to be added that have not started.
@@ -242,6 +245,7 @@ class Administrator:
                 known.place, known.alive, known.note = event.place, True, ""
                 known.incarnation, known.version = event.incarnation, event.version
                 known.witness, known.format, known.zone = event.witness, event.format, event.zone
+                known.installation = event.installation
                 known.connected = None if known.connected is None else {}
                 self._note_at = 0.0
             elif isinstance(event, GatewayMet):

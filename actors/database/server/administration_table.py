@@ -12,6 +12,7 @@ from typing import Any
 from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
+from rayft.actors.base.installation import INSTALLATION_COLUMNS
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
 from rayft.actors.database.health.verdict import Ailment, Cause
 from rayft.actors.database.statements.administration import SERVER_COLUMNS, YIELDED_SERVER_COLUMNS
@@ -59,6 +60,7 @@ class PeerRecord:
     witness: bool = False  # the server keeps the log and no graph
     format: int = formats.OLDEST_PEER  # the newest one that it reads
     zone: str = ""
+    installation: Mapping[str, str] = field(default_factory=dict)
 
 
 def server_rows(
@@ -76,7 +78,7 @@ def server_rows(
 
     ``unhealthy`` has the problems that the servers have reported, and ``verdict`` those that were
     measured. ``has_users`` says whether clients should have to log on. ``with_notes`` adds the
-    columns ``notes``, which has the kind of each note, and ``zone``.
+    columns ``notes``, which has the kind of each note, ``zone``, and the installed versions.
     """
     membership, status = core.membership, core.status()
     progress = {p.peer: p for p in status.progress}
@@ -125,7 +127,9 @@ def server_rows(
         row[_NOTE_COLUMN] = joined(notes)
         if with_notes:
             row.append([{"kind": str(kind), "text": text} for kind, text in notes])
-            row.append(met.get(row[0], PeerRecord()).zone or None)
+            known = met.get(row[0], PeerRecord())
+            row.append(known.zone or None)
+            row += [known.installation.get(column) or None for column in INSTALLATION_COLUMNS]
     return list(YIELDED_SERVER_COLUMNS if with_notes else SERVER_COLUMNS), rows
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.addresses import join_host_port, parse_address
 from rayft.actors.base.config import SERVER_ID_MAX
+from rayft.actors.base.installation import INSTALLATION_COLUMNS
 from rayft.graph.cypher.syntax.commands import AddServer, Command, ReplaceServer, ServerAction
 from rayft.graph.errors import CypherSyntaxError
 
@@ -33,7 +34,7 @@ SERVER_COLUMNS = [
     "version",
 ]
 # The columns of SHOW SERVERS YIELD *. Older clusters, which commands may ask, lack the last ones.
-YIELDED_SERVER_COLUMNS = [*SERVER_COLUMNS, "notes", "zone"]
+YIELDED_SERVER_COLUMNS = [*SERVER_COLUMNS, "notes", "zone", *INSTALLATION_COLUMNS]
 
 
 def parse_server_action(text: str) -> ServerAction:

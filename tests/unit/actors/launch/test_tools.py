@@ -5,10 +5,12 @@ Each is asked of a live database with the official driver.
 
 from __future__ import annotations
 
+import platform
 from collections.abc import Iterator
 
 import neo4j
 import pytest
+import pytz
 from bolt_cluster import BoltCluster
 from neo4j.exceptions import Neo4jError
 
@@ -103,7 +105,11 @@ def test_what_tools_ask(driver: neo4j.Driver, query: str, columns: str) -> None:
 def test_only_yield_shows_the_kinds_of_notes(driver: neo4j.Driver) -> None:
     usual = driver.execute_query("SHOW SERVERS WHERE id > 0").keys
     rows, _, keys = driver.execute_query("SHOW SERVERS YIELD *")
-    assert (usual[-1], keys, rows[0]["notes"]) == ("version", [*usual, "notes", "zone"], [])
+    more = ["notes", "zone", "python_version", "ray_version", "zone_rules"]
+    assert (usual[-1], keys, rows[0]["notes"]) == ("version", [*usual, *more], [])
+    (leader,) = (row for row in rows if row["role"] == "leader")
+    assert leader["python_version"] == platform.python_version()
+    assert leader["zone_rules"] == pytz.OLSON_VERSION
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,19 @@
+"""The versions of what a server runs on, which SHOW SERVERS shows."""
+
+from __future__ import annotations
+
+import platform
+import sys
+
+import pytz
+
+__all__ = ["INSTALLATION_COLUMNS", "installation"]
+
+INSTALLATION_COLUMNS = ("python_version", "ray_version", "zone_rules")
+
+
+def installation() -> dict[str, str]:
+    """The versions that this process has loaded, by column. Without Ray, its version is empty."""
+    ray_version = getattr(sys.modules.get("ray"), "__version__", "")
+    versions = platform.python_version(), ray_version, pytz.OLSON_VERSION
+    return dict(zip(INSTALLATION_COLUMNS, versions, strict=True))
