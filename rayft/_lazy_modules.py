@@ -20,7 +20,7 @@ import threading
 from importlib import import_module
 from typing import Any
 
-__all__ = ["LazyModule", "import_packages"]
+__all__ = ["LazyModule", "import_packages", "was_reinstalled"]
 
 # One thread imports at a time. Python locks a module before its package, so two threads that enter
 # a package by different modules could each wait for the other.
@@ -36,6 +36,22 @@ if hasattr(os, "register_at_fork"):
     )
 
 
+def _installation() -> tuple[int, int] | None:
+    try:
+        status = os.stat(__file__)
+    except OSError:
+        return None
+    return status.st_ino, status.st_mtime_ns
+
+
+_INSTALLATION = _installation()
+
+
+def was_reinstalled() -> bool:
+    """Whether the files of Rayft were replaced or removed since this process began to load them."""
+    return _installation() != _INSTALLATION
+
+
 class LazyModule:
     """Stands for a module, which is imported when one of its names is first read. Thread-safe."""
 
@@ -47,8 +63,16 @@ class LazyModule:
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):  # tools such as ``inspect`` and ``pickle`` probe for such names
             raise AttributeError(name)
-        with _IMPORTING:
-            module = import_module(self._name)
+        try:
+            with _IMPORTING:
+                module = import_module(self._name)
+        except Exception as error:
+            if was_reinstalled():
+                raise ImportError(
+                    f"Rayft was upgraded or removed while process {os.getpid()} was running. "
+                    "Restart that program."
+                ) from error
+            raise
         self.__dict__ = vars(module)  # from now on, its names are found without this method
         return getattr(module, name)
 

@@ -218,17 +218,22 @@ def served(address: str, *, writes: bool) -> str:
     """
     if not address.startswith("/"):
         return address
-    # Imported late, because it loads the whole server.
+    # Imported late, because they load the whole handle.
     from rayft.actors.cli.directory_port import directory_port
+    from rayft.actors.launch.in_process.sharing import check_readable
 
     root, context = Path(address), click.get_current_context()
-    is_new = not any(root.glob("server_*"))
-    if is_new and not writes:
-        raise Failed(f"{root} holds no database. Nothing was done.")
     try:
+        check_readable(root)
+        is_new = not any(root.glob("server_*"))
+        if is_new and not writes:
+            raise Failed(f"{root} holds no database. Nothing was done.")
         address = context.with_resource(directory_port(root, writes=writes))
     except RayftError as error:
-        raise Failed(f"{str(error).rstrip('.')}. Nothing was done.") from None
+        text = str(error).rstrip(".")
+        raise Failed(
+            f"{text}." if "Nothing was done" in text else f"{text}. Nothing was done."
+        ) from None
     if is_new:
         click.echo(f"note: {root} is a new database", err=True)
     context.meta[f"{__name__}.username"] = None  # whoever can open the files needs no login

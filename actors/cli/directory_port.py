@@ -1,8 +1,8 @@
 """Serves a data directory at a private TCP port, so that a command can treat it as a server.
 
 Commands talk to Neo4j's driver, which knows only TCP. ``Database.serve`` would open the database
-to all users of the machine, and cannot reach a directory that another process serves. So this port
-takes only the connections of its own process, and copies their bytes to the handle's sockets.
+to all users of the machine. So this port takes only the connections of its own process, and copies
+their bytes to the handle's sockets.
 """
 
 from __future__ import annotations

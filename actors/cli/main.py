@@ -48,7 +48,7 @@ SUBCOMMANDS: dict[str, str] = {
     "check": "rayft.actors.cli.deployment.host_check:check",
     "config": "rayft.actors.cli.deployment.launcher_file:config",
     "start": "rayft.actors.cli.deployment.daemon:start",
-    "stop": "rayft.actors.cli.deployment.daemon:stop",
+    "stop": "rayft.actors.cli.stop_command:stop",
     "keep": "rayft.actors.cli.deployment.daemon:keep",
     "start-workers": "rayft.actors.cli.deployment.hosts:start_workers",
     "stop-workers": "rayft.actors.cli.deployment.hosts:stop_workers",

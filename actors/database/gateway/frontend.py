@@ -29,7 +29,11 @@ if TYPE_CHECKING:
     from rayft.actors.database.gateway.connections.pages import Pages
     from rayft.actors.database.gateway.http.query_api import QueryApi
 
-__all__ = ["Frontend"]
+__all__ = ["READ_ONLY_BIT", "Frontend"]
+
+# This bit is set in the number of a read-only connection. Each request carries that number, by
+# which the server of a shared directory refuses the connection's writes.
+READ_ONLY_BIT = 1 << 40
 
 
 class Frontend:
@@ -131,6 +135,7 @@ class Frontend:
         services = Services(
             self._router, authenticator, self.times.answered, self.audit, self._cohort
         )
-        session = BoltProtocol(next(self.numbers), services, closed, visitor)
+        number = next(self.numbers) | (READ_ONLY_BIT if visitor.read_only else 0)
+        session = BoltProtocol(number, services, closed, visitor)
         self.sessions.add(session)
         return session

@@ -13,13 +13,22 @@ from __future__ import annotations
 
 import hashlib
 import os
+import socket
 import stat
+import struct
 import tempfile
 from pathlib import Path
 
 from rayft.actors.base.socket_paths import socket_directory
 
-__all__ = ["database_name", "found_sockets", "port_of", "private_directory", "socket_path"]
+__all__ = [
+    "database_name",
+    "found_sockets",
+    "is_ours",
+    "port_of",
+    "private_directory",
+    "socket_path",
+]
 
 _LONGEST_SOCKET = "0123456789ab/65535-4194304"
 
@@ -45,6 +54,16 @@ def is_private(directory: Path) -> bool:
     except OSError:
         return False
     return stat.S_ISDIR(found.st_mode) and found.st_uid == _user() and not found.st_mode & 0o77
+
+
+def is_ours(accepted: socket.socket) -> bool:
+    """Whether the peer of a Unix socket is this process's user, or root."""
+    if not hasattr(socket, "SO_PEERCRED"):
+        return True
+    layout = struct.Struct("3i")
+    found = accepted.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, layout.size)
+    _, user, _ = layout.unpack(found)
+    return user in (0, os.getuid())
 
 
 def database_name(data: Path | str) -> str:

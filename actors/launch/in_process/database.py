@@ -7,6 +7,7 @@ half done. The directory stays locked until no thread writes to it any more.
 from __future__ import annotations
 
 import os
+import shlex
 import shutil
 import threading
 import time
@@ -21,10 +22,12 @@ from weakref import WeakSet
 from rayft.actors.base.errors import (
     DAMAGED,
     DirectoryRefused,
+    Outdated,
     RayftError,
     explain_disk_error,
     for_python,
 )
+from rayft.actors.base.formats import installed_version
 from rayft.actors.base.group_places import group_directories
 from rayft.actors.base.logs import OwnLog, log, use_own_log
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
@@ -34,7 +37,12 @@ from rayft.actors.launch.in_process.direct_reads import DirectReads
 from rayft.actors.launch.in_process.gateway import InProcessGateway
 from rayft.actors.launch.in_process.read_only import has_readers, open_read_only
 from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer, belongs_to_cluster
-from rayft.actors.launch.in_process.sharing import DirectorySharing, ServedElsewhere, is_served
+from rayft.actors.launch.in_process.sharing import (
+    DirectorySharing,
+    ServedElsewhere,
+    announcement,
+    is_served,
+)
 
 __all__ = ["LOCKING", "DatabaseHolder", "InProcessDatabase", "OpenMode"]
 
@@ -77,20 +85,27 @@ class InProcessDatabase:
     """Runs a server and its gateway in this process, on the data directory ``root``.
 
     With ``temporary``, the directory is deleted on closing. ``settings`` are the fields of
-    ``QuerySettings`` that differ from the defaults.
+    ``QuerySettings`` that differ from the defaults. A background server announces ``idle_seconds``.
     """
 
     server: InProcessServer
     gateway: InProcessGateway
 
     def __init__(
-        self, root: Path, settings: Mapping[str, Any], access: OpenMode, *, temporary: bool
+        self,
+        root: Path,
+        settings: Mapping[str, Any],
+        access: OpenMode,
+        *,
+        temporary: bool,
+        idle_seconds: float = 0.0,
     ) -> None:
         self.root = root
         self.settings = dict(settings)
         self.queries = replace(DEFAULT_QUERIES, readers=0, **settings)
         self.access = access
         self.temporary = temporary
+        self._idle_seconds = idle_seconds
         self.process = os.getpid()
         self.failure: BaseException | None = None
         self.closing = threading.Event()
@@ -143,6 +158,11 @@ class InProcessDatabase:
             raise
         if isinstance(self.failure, ServedElsewhere):
             raise ServedElsewhere
+        if isinstance(self.failure, Outdated):
+            raise DirectoryRefused(
+                f"A newer release of Rayft has written to {self.root}, and this program runs "
+                f"{installed_version()}. Restart it with the newer release. The data is kept."
+            )
         if isinstance(self.failure, DirectoryRefused):
             raise DirectoryRefused(for_python(str(self.failure)).replace(DAMAGED, _DAMAGED))
         if self.failure is not None:
@@ -220,7 +240,7 @@ class InProcessDatabase:
         _check_root(self.root, path, read_only=read_only)
         if self.access is OpenMode.SHARED:
             with LOCKING:
-                self._sharing = DirectorySharing(self.root)
+                self._sharing = DirectorySharing(self.root, self._idle_seconds)
             cleanup.callback(self._stop_sharing, self._sharing)
             self._sharing.announce(self.settings)
         directory = self._lock(path)
@@ -320,6 +340,9 @@ def _in_use(root: Path, own: Path, access: OpenMode) -> DirectoryRefused:
         text += " first, or open it with shared=True in all processes."
     elif access is not OpenMode.SHARED and is_served(root):
         text = f"{holder} with shared=True. Open it with shared=True here, too."
+        if (server := announcement(root)) is not None and server.idle_seconds:
+            text = f"Process {server.process} serves it in the background. Open it with"
+            text += f" background=True, or end that server: rayft stop {shlex.quote(str(root))}"
     else:
         text = f"{holder}, and does not share it. Close it there, or open it with shared=True in"
         text += " all processes. If that is the command rayft, use rayft.connect()."

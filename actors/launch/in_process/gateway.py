@@ -12,9 +12,10 @@ import os
 import secrets
 import socket
 import threading
+import time
 from collections.abc import Callable, Coroutine, Sequence
 from concurrent.futures import Future
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from contextvars import Context
 from copy import copy
 from math import inf
@@ -31,21 +32,21 @@ from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.connections.admission import Admission
+from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
 from rayft.actors.database.gateway.connections.listener import Listener
 from rayft.actors.database.gateway.frontend import Frontend
-from rayft.actors.database.gateway.security.handle_access import is_ours
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.local_sockets import is_ours
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.traffic import Traffic
 from rayft.actors.database.server.administration_server import GatewayMet
 from rayft.actors.database.server.info import server_status
 from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer
+from rayft.actors.launch.in_process.sharing import ACCEPTED, HOST, PORT, READ_ONLY
 
-__all__ = ["HOST", "InProcessGateway"]
+__all__ = ["InProcessGateway"]
 
-HOST = "127.0.0.1"
 SWEEP_SECONDS = 1.0
 # The threads for slow steps of commands, which must not block the event loop.
 ASIDE_THREADS_MAX = 8
@@ -93,6 +94,19 @@ class InProcessGateway:
         self._guest_sockets: WeakSet[socket.socket] = WeakSet()
         self._guests: WeakSet[BoltProtocol] = WeakSet()
         self._arriving: set[asyncio.Task[None]] = set()
+        self._guest_ports: dict[str, bool] = {}  # address -> whether it is read-only
+        self._used_at = time.monotonic()
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a client has a running statement, an open transaction or an open result."""
+        return not all(one.session.idle for one in list(self._frontend.sessions))
+
+    def unused_seconds(self) -> float:
+        """For how long no client has been connected. It is as exact as its calls are frequent."""
+        if self._frontend.sessions or self._guest_ports:
+            self._used_at = time.monotonic()
+        return time.monotonic() - self._used_at
 
     def start(self, server: InProcessServer) -> None:
         """Start the event loop, and accept clients for ``server``."""
@@ -131,7 +145,7 @@ class InProcessGateway:
         if self._shared is not None:
             self._shared.close()
 
-    def connect(self) -> socket.socket:
+    def connect(self, *, read_only: bool = False) -> socket.socket:
         """Open a connection that needs no login, and return its client socket.
 
         Raises ``OSError``.
@@ -141,16 +155,17 @@ class InProcessGateway:
                 raise ConnectionRefusedError("the database is closed")
             client, accepted = socket.socketpair()
             self._handle_sockets.add(client)
-            self._start(self._accept(accepted))
+            self._start(self._accept(accepted, read_only))
         return client
 
-    def listen(self, port: int) -> None:
+    def listen(self, port: int) -> int:
         """Serve Bolt and HTTP at a loopback port, or with 0 at a free one. Raises ``OSError``."""
         with self._lock:
             if self._stopped:
                 raise ConnectionRefusedError("the database is closed")
             listening = self._start(self._listen(port))
         listening.result(CALL_SECONDS_MAX)
+        return self.port
 
     def share(self, listening: socket.socket) -> None:
         """Accept handles of other processes on a Unix socket, which replaces the previous one."""
@@ -199,9 +214,10 @@ class InProcessGateway:
 
     # ----------------------------------------------------------------- in the event loop
 
-    async def _accept(self, accepted: socket.socket) -> None:
+    async def _accept(self, accepted: socket.socket, read_only: bool) -> None:
         accepted.setblocking(False)
         visitor = self._admission.arrive("local", self._loop.time(), accepted.close)
+        visitor.read_only = read_only
         transport, session = await self._loop.connect_accepted_socket(
             lambda: self._frontend.greet_handle(visitor, True), accepted
         )
@@ -218,8 +234,73 @@ class InProcessGateway:
             accepted.close()
             return
         self._guest_sockets.add(accepted)
-        self._arriving.add(task := self._loop.create_task(self._accept(accepted)))
+        self._used_at = time.monotonic()
+        self._arriving.add(task := self._loop.create_task(self._greet_guest(accepted)))
         task.add_done_callback(self._arriving.discard)
+
+    async def _greet_guest(self, guest: socket.socket) -> None:
+        """Serve a guest as its first bytes ask (``sharing.py``)."""
+        with suppress(OSError), ExitStack() as cleanup:
+            cleanup.enter_context(guest).setblocking(False)
+            async with asyncio.timeout(CALL_SECONDS_MAX):
+                read_only = await self._takes_byte(guest, READ_ONLY)
+                lends_port = await self._takes_byte(guest, PORT)
+                if lends_port:
+                    guest.send(ACCEPTED)
+                    await self._readable(guest)
+            if lends_port:
+                for descriptor in socket.recv_fds(guest, 1, 1)[1]:
+                    await self._serve_port(guest, socket.socket(fileno=descriptor), read_only)
+            else:
+                cleanup.pop_all()
+                await self._accept(guest, read_only)
+
+    async def _takes_byte(self, guest: socket.socket, byte: bytes) -> bool:
+        await self._readable(guest)
+        return guest.recv(1, socket.MSG_PEEK) == byte and bool(guest.recv(1))
+
+    async def _readable(self, guest: socket.socket) -> None:
+        readable = asyncio.Event()
+        self._loop.add_reader(guest, readable.set)
+        try:
+            await readable.wait()
+        finally:
+            self._loop.remove_reader(guest)
+
+    async def _serve_port(
+        self, guest: socket.socket, listening: socket.socket, read_only: bool
+    ) -> None:
+        """Accept clients on a guest's socket until the guest hangs up, and then disconnect them."""
+        visitors: WeakSet[Visitor] = WeakSet()
+
+        def greet(visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
+            visitor.read_only = read_only
+            visitors.add(visitor)
+            if not listener.sockets:  # the client has been silent until the port was closed
+                visitor.abort()
+            return self._frontend.greet(visitor, first, encrypted)
+
+        address = f"{HOST}:{listening.getsockname()[1]}"
+        listening.set_inheritable(False)
+        self._guest_sockets.add(listening)
+        listener = Listener(DEFAULT_BOLT, self._admission, greet)
+        listener.adopt(listening)
+        self._guest_ports[address] = read_only
+        self._advertise_port()
+        try:
+            guest.send(ACCEPTED)
+            await self._readable(guest)
+        finally:
+            listener.close()
+            for visitor in list(visitors):
+                visitor.abort()
+            del self._guest_ports[address]
+            self._advertise_port()
+
+    def _advertise_port(self) -> None:
+        """Name one of the open ports in routing tables, and prefer one that can write."""
+        of_guests = min(self._guest_ports, key=self._guest_ports.__getitem__, default="")
+        self._advertise(f"{HOST}:{self.port}" if self.port else of_guests)
 
     def _close_shared(self, listening: socket.socket | None) -> None:
         if listening is not None and listening.fileno() >= 0:
@@ -235,7 +316,8 @@ class InProcessGateway:
         deadline = self._loop.time() + limits.DRAIN_SECONDS_MAX
         while self._loop.time() < deadline:
             guests = self._frontend.sessions.intersection(self._guests)
-            if not (guests or self._arriving):
+            # A port's task stays in ``_arriving`` for as long as the port is open.
+            if not guests and len(self._arriving) <= len(self._guest_ports):
                 return
             for guest in guests:
                 if guest.session.idle:
@@ -246,7 +328,7 @@ class InProcessGateway:
         async with self._opening_port:
             if not self.port:
                 self.port = await self._listener.open(HOST, port)
-                self._advertise(f"{HOST}:{self.port}")
+                self._advertise_port()
                 log.info("listening", host=HOST, port=self.port)
 
     def _advertise(self, address: str) -> None:

@@ -38,7 +38,12 @@ class Registry:
         self._inherited: list[InProcessDatabase] = []
 
     def acquire(
-        self, root: Path | None, settings: Mapping[str, Any], user: DatabaseHolder, access: OpenMode
+        self,
+        root: Path | None,
+        settings: Mapping[str, Any],
+        user: DatabaseHolder,
+        access: OpenMode,
+        idle_seconds: float = 0.0,
     ) -> InProcessDatabase:
         """Open a directory, or with None a temporary one, for as long as ``user`` lives.
 
@@ -64,7 +69,9 @@ class Registry:
                     )
                 found.close()
             path = root or Path(tempfile.mkdtemp(prefix="rayft-")).resolve()
-            database = InProcessDatabase(path, settings, access, temporary=root is None)
+            database = InProcessDatabase(
+                path, settings, access, temporary=root is None, idle_seconds=idle_seconds
+            )
             self._databases[path] = database
             database.add_user(user)
             database.open()

@@ -21,6 +21,7 @@ from rayft.actors.base.logs import OwnLog, new_thread
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import QueryThreads
 from rayft.actors.database.execution.spill_files import SpillFiles
+from rayft.actors.database.gateway.frontend import READ_ONLY_BIT
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
@@ -34,13 +35,13 @@ from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.in_process.read_only import READING_REQUESTS
+from rayft.actors.launch.in_process.sharing import SERVER_ID
 from rayft.actors.platform.process_memory import MeasuredMemory
 from rayft.bolt import status as codes
 from rayft.graph.transactions.transaction import ACCESS_MODE
 
 __all__ = ["SERVER_ID", "InProcessServer", "belongs_to_cluster"]
 
-SERVER_ID = 1
 # The server's nominal address, at which nothing listens. The ``rayft`` command gives the same
 # address to its first server.
 ADDRESS = "127.0.0.1:7001"
@@ -144,15 +145,16 @@ class InProcessServer:
 
     def _dispatch(self, gateway: int, message: bytes) -> None:
         batch = decode_requests(message)
-        if self._read_only:
-            batch = [request for request in batch if self._only_reads(gateway, request)]
+        batch = [request for request in batch if self._accepts(gateway, request)]
         self.assembly.dispatcher.submit(gateway, batch)
 
-    def _only_reads(self, gateway: int, request: requests.Request) -> bool:
-        """Return whether a read-only server accepts a request; if not, send an error reply.
+    def _accepts(self, gateway: int, request: requests.Request) -> bool:
+        """Return whether a request is accepted, and refuse it if it is a reader's write.
 
-        A ``Begin`` is accepted, but is changed so that its transaction cannot write to the graph.
+        A reader's ``Begin`` is changed so that its transaction cannot write to the graph.
         """
+        if not (self._read_only or request.connection & READ_ONLY_BIT):
+            return True
         if isinstance(request, requests.Begin):
             # Graph projections stay allowed, since they exist only in memory.
             request.catalog_only = not request.read_only

@@ -6,6 +6,9 @@ they try the lock, and connect if it is taken. Once its holder is ready, the fil
 
 The socket is in a new folder that only its user can enter. That folder is not in the data
 directory, whose path may be too long for a socket, and which people copy.
+
+A guest speaks Bolt on the socket. It may first send the byte ``READ_ONLY``. With the byte ``PORT``,
+it lends a listening socket instead (``client/guest_port.py``).
 """
 
 from __future__ import annotations
@@ -13,7 +16,9 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
+import re
 import socket
+import sys
 import tempfile
 from contextlib import suppress
 from pathlib import Path
@@ -22,24 +27,37 @@ from typing import Any
 import msgspec
 
 from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.base.formats import installed_version
 from rayft.actors.base.open_directory import FILE_MODE
 from rayft.actors.base.socket_paths import socket_directory
 from rayft.actors.database.rpc.local_sockets import is_private
 from rayft.actors.database.storage.disk import make_directories
 
 __all__ = [
+    "ACCEPTED",
+    "BACKLOG",
+    "HOST",
+    "PORT",
+    "READ_ONLY",
+    "SERVER_ID",
     "Announcement",
     "DirectorySharing",
     "ServedElsewhere",
     "announcement",
+    "check_readable",
     "is_served",
+    "is_suspended",
+    "prepare",
     "was_shared",
 ]
 
 _FILE = "rayft.shared"  # this file gets overwritten, so its name must not clash with a user's file
 _FOLDER_PREFIX = "rayft-shared-"
 _SOCKET = "socket"
+SERVER_ID = 1
 BACKLOG = 1_024
+HOST = "127.0.0.1"
+READ_ONLY, PORT, ACCEPTED = b"r", b"p", b"+"
 _ONLY_READ = "To only read it, use read_only=True, or --access-mode read in the shell."
 
 
@@ -55,6 +73,17 @@ class Announcement(msgspec.Struct, frozen=True):
     process: int
     socket: str = ""  # empty until the server is ready
     settings: dict[str, Any] = {}  # the arguments of ``rayft.open``, as ``QuerySettings``' fields
+    release: str = ""  # empty up to 0.9.0, which knows neither ``READ_ONLY`` nor ``PORT``
+    idle_seconds: float = 0.0  # the idle timeout of a background server; 0 for any other program
+
+    @property
+    def gives_way(self) -> bool:
+        """Whether this is a background server of an older release than the one that asks."""
+        return bool(self.idle_seconds) and _numbers(self.release) < _numbers(installed_version())
+
+
+def _numbers(release: str) -> list[int]:
+    return [int(digits) for digits in re.findall(r"\d+", release)[:3]]
 
 
 def announcement(root: Path) -> Announcement | None:
@@ -83,6 +112,55 @@ def is_served(root: Path) -> bool:
     return False
 
 
+def is_suspended(process: int) -> bool:
+    """Whether a process is stopped, as by Ctrl-Z. It is cheap enough to ask before each query."""
+    if sys.platform == "linux":
+        try:
+            with open(f"/proc/{process}/task/{process}/stat", "rb", buffering=0) as status:
+                return status.read(128).rpartition(b") ")[2].startswith(b"T")
+        except OSError:
+            return False
+    import psutil
+
+    try:
+        return bool(psutil.Process(process).status() == psutil.STATUS_STOPPED)
+    except psutil.Error:
+        return False
+
+
+def check_readable(root: Path) -> None:
+    """Raise ``DirectoryRefused`` if this user may not look into a directory or its server's."""
+    for folder in (root, root / f"server_{SERVER_ID}"):
+        try:
+            os.scandir(os.path.join(folder, ".")).close()
+        except PermissionError as error:
+            raise DirectoryRefused(
+                f"{folder} cannot be read: {error.strerror}. Run this as the user who owns it, or "
+                "make it readable for this user."
+            ) from error
+        except OSError:  # opening creates a missing directory, and explains the other errors
+            return
+
+
+def prepare(root: Path) -> None:
+    """Create a directory for sharing, if it is missing. Raises ``DirectoryRefused``."""
+    os.close(_open_lock_file(root))
+
+
+def _open_lock_file(root: Path) -> int:
+    try:
+        make_directories(root)
+        _check_owner(root)
+        return os.open(root / _FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, FILE_MODE)
+    except OSError as error:
+        if error.errno == errno.ELOOP:
+            raise DirectoryRefused(f"{root / _FILE} is a symbolic link. Remove it.") from error
+        raise DirectoryRefused(
+            f"{root} cannot be shared: {error.strerror}. All its processes must run as the "
+            f"same user, who can write there. {_ONLY_READ}"
+        ) from error
+
+
 class DirectorySharing:
     """Holds the lock that makes this process a shared directory's server, and owns its socket.
 
@@ -91,18 +169,9 @@ class DirectorySharing:
         DirectoryRefused: the directory cannot be written, or belongs to another user.
     """
 
-    def __init__(self, root: Path) -> None:
-        try:
-            make_directories(root)
-            _check_owner(root)
-            self._file = os.open(root / _FILE, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, FILE_MODE)
-        except OSError as error:
-            if error.errno == errno.ELOOP:
-                raise DirectoryRefused(f"{root / _FILE} is a symbolic link. Remove it.") from error
-            raise DirectoryRefused(
-                f"{root} cannot be shared: {error.strerror}. All its processes must run as the "
-                f"same user, who can write there. {_ONLY_READ}"
-            ) from error
+    def __init__(self, root: Path, idle_seconds: float = 0.0) -> None:
+        self._file = _open_lock_file(root)
+        self._idle_seconds = idle_seconds
         try:
             fcntl.flock(self._file, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
@@ -135,7 +204,14 @@ class DirectorySharing:
 
     def announce(self, settings: dict[str, Any]) -> None:
         """Write our process id, settings and socket path (if any) to ``rayft.shared``."""
-        said = Announcement(os.fstat(self._file).st_ino, os.getpid(), self._path, settings)
+        said = Announcement(
+            os.fstat(self._file).st_ino,
+            os.getpid(),
+            self._path,
+            settings,
+            installed_version(),
+            self._idle_seconds,
+        )
         os.ftruncate(self._file, 0)
         os.pwrite(self._file, msgspec.json.encode(said), 0)
 

@@ -23,10 +23,12 @@ from rayft.actors.tools.client.handle import Database, checked_name
 if TYPE_CHECKING:
     from rayft.actors.launch import embedded as clusters
     from rayft.actors.launch.in_process import database as in_process
+    from rayft.actors.launch.in_process import sharing as directories
     from rayft.actors.tools.client import opened
     from rayft.actors.tools.client import shared as sharing
 else:
     clusters = LazyModule("rayft.actors.launch.embedded")
+    directories = LazyModule("rayft.actors.launch.in_process.sharing")
     in_process = LazyModule("rayft.actors.launch.in_process.database")
     opened = LazyModule("rayft.actors.tools.client.opened")
     sharing = LazyModule("rayft.actors.tools.client.shared")
@@ -35,6 +37,7 @@ __all__ = ["connect", "open"]
 
 # The upper limit for arguments in seconds or MiB, so that the values fit into requests.
 _AMOUNT_MAX = 4_000_000
+IDLE_SECONDS = 300.0  # the default of ``idle_timeout``
 # Libraries that monkey-patch threads: (name, module, function that reports whether it has patched).
 _PATCHERS = (
     ("gevent", "gevent.monkey", "is_module_patched"),
@@ -139,6 +142,8 @@ def open(
     *,
     database: str | None = None,
     shared: bool = False,
+    background: bool = False,
+    idle_timeout: float | None = None,
     read_only: bool = False,
     import_directory: str | os.PathLike[str] | None = None,
     allow_user_functions: bool | None = None,
@@ -162,8 +167,14 @@ def open(
         shared: let the processes of this user on this host open the directory at the same time.
             The first process runs the database for the others; when that process ends or is killed,
             another takes over.
-        read_only: change no file, and refuse writes. Any number of processes can open a directory
-            this way, even on a read-only volume, while none has it open for writing.
+        background: share the directory, and run the database in a background process, so that no
+            program depends on another. That process is started when it is needed.
+            ``rayft stop DIRECTORY`` ends it.
+        idle_timeout: the seconds without a connection after which the background process ends, if
+            this handle starts it; by default 300.
+        read_only: refuse writes. With ``shared`` or ``background``, or if other processes share the
+            directory at this moment, the handle takes part in the sharing. Otherwise it changes no
+            file, so the volume may be read-only, and it keeps writers out.
         import_directory: where LOAD CSV finds files. By default it reads none.
         allow_user_functions: whether Python functions may be registered with ``register``, and
             whether those that were registered earlier may run. False by default.
@@ -183,9 +194,10 @@ def open(
     Raises:
         ConfigurationError: an argument is invalid, or the directory is already open with different
             arguments, in this process or another.
-        RayftError: the directory is open in another process with an incompatible mode (see
-            ``shared`` and ``read_only``), belongs to a cluster of several servers, or is damaged.
-            The message says which.
+        DirectoryRefused: the directory is open in another process with an incompatible mode (see
+            ``shared`` and ``read_only``), belongs to a cluster of several servers, cannot be read,
+            or is damaged. The message says which.
+        NotReachable: the process that serves a shared directory is suspended, or does not answer.
     """
     _check_system("rayft.open")
     _check_threads()
@@ -216,30 +228,42 @@ def open(
     if query_timeout is not None:
         settings["seconds_max"] = _amount("query_timeout", query_timeout)
     root = None if directory is None else _path("directory", directory)
-    return Database._made(_pool_of(root, settings, shared=shared, read_only=read_only), name)
+    idle_seconds = _idle_seconds(background, idle_timeout)
+    pool = _pool_of(root, settings, idle_seconds, shared=shared or background, read_only=read_only)
+    return Database._made(pool, name)
+
+
+def _idle_seconds(background: bool, idle_timeout: float | None) -> float:
+    if idle_timeout is None:
+        return IDLE_SECONDS if background else 0.0
+    if not background:
+        raise _wrong("idle_timeout", "only a background server has one", "add background=True")
+    return _amount("idle_timeout", idle_timeout)
 
 
 def _pool_of(
-    root: Path | None, settings: dict[str, Any], *, shared: bool, read_only: bool
+    root: Path | None,
+    settings: dict[str, Any],
+    idle_seconds: float,
+    *,
+    shared: bool,
+    read_only: bool,
 ) -> ConnectionPool:
-    if shared and read_only:
-        remedy = (
-            "leave out shared, because read_only=True needs no server; or leave out read_only and "
-            "use query(read=True)"
-        )
+    if root is not None:
+        directories.check_readable(root)
+        if read_only and not shared and directories.is_served(root):
+            shared = True
+            server = directories.announcement(root)
+            idle_seconds = server.idle_seconds if server else 0.0
+        if shared:
+            place = sharing.SharedPlace(root, settings, "", idle_seconds, bool(read_only))
+            return sharing.SharedPool.open(place)
+    elif shared or read_only:
         raise _wrong(
-            "read_only",
-            "it cannot be combined with shared=True, which opens the directory for writing",
-            remedy,
-        )
-    if root is None and (shared or read_only):
-        raise _wrong(
-            "shared" if shared else "read_only",
+            "background" if idle_seconds else "shared" if shared else "read_only",
             "this argument needs a directory",
             "pass one as the first argument",
         )
-    if shared and root is not None:
-        return sharing.SharedPool.open(root, settings)
     return opened.OpenedPool(
         root, settings, in_process.OpenMode.READ_ONLY if read_only else in_process.OpenMode.ALONE
     )

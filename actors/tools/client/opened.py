@@ -9,16 +9,14 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from rayft._dataclasses import dataclass
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.config import PORT_MAX, ConfigurationError
 from rayft.actors.base.errors import explain_disk_error
-from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
-from rayft.actors.launch.in_process.direct_reads import DIALECT, DirectResult
-from rayft.actors.launch.in_process.gateway import CALL_SECONDS_MAX, HOST, InProcessGateway
-from rayft.actors.launch.in_process.registry import REGISTRY
+from rayft.actors.launch.in_process.sharing import HOST
 from rayft.actors.tools.client.bolt_connection import (
     BoltConnection,
     ConnectionLost,
@@ -36,7 +34,19 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
 from rayft.graph.transactions.transaction import ACCESS_MODE
 
-__all__ = ["DirectoryPool", "OpenedPool", "listen"]
+if TYPE_CHECKING:
+    from rayft.actors.launch.in_process import database as databases
+    from rayft.actors.launch.in_process import direct_reads, registry
+    from rayft.actors.launch.in_process import gateway as gateways
+    from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
+    from rayft.actors.launch.in_process.direct_reads import DirectResult
+else:  # a guest of a shared directory does not load the engine
+    databases = LazyModule("rayft.actors.launch.in_process.database")
+    direct_reads = LazyModule("rayft.actors.launch.in_process.direct_reads")
+    gateways = LazyModule("rayft.actors.launch.in_process.gateway")
+    registry = LazyModule("rayft.actors.launch.in_process.registry")
+
+__all__ = ["DirectoryConnection", "DirectoryPool", "OpenedPool", "listen"]
 
 # Maps each server flag that an error message may mention to its argument in ``rayft.open``.
 _ARGUMENTS = {
@@ -66,7 +76,7 @@ class _SocketPair(Endpoint):
         return self.connect()
 
 
-class _InProcessConnection(BoltConnection):
+class DirectoryConnection(BoltConnection):
     """A connection that explains server errors in terms of the arguments of ``rayft.open``."""
 
     read_only = False
@@ -97,7 +107,10 @@ class _DirectRows(RowStream):
             "db": result.database,
             "has_more": False,
             "bookmark": bookmark_of(bookmark),
-            **ending(DIALECT, ROWS if result.records else NO_ROWS if result.fields else OMITTED),
+            **ending(
+                direct_reads.DIALECT,
+                ROWS if result.records else NO_ROWS if result.fields else OMITTED,
+            ),
             "t_last": int(result.seconds * 1000),
         }
 
@@ -124,7 +137,7 @@ class DirectoryPool(ConnectionPool):
         reads = None if server is None else server.direct_reads
         if reads is None or connection is None or self.closed:
             return None
-        values = partial(packed, parameters, DIALECT)
+        values = partial(packed, parameters, direct_reads.DIALECT)
         bookmark = self.seen.newest()
         result = reads.run(text, values, database, bookmark, timeout_ms)
         if result is None:
@@ -137,11 +150,14 @@ class DirectoryPool(ConnectionPool):
         """Open a socket to the database. Its session needs no login. Raises ``OSError``."""
         raise NotImplementedError
 
+    def new_connection(self, endpoint: Endpoint, seconds: float) -> DirectoryConnection:
+        return DirectoryConnection(endpoint, seconds)
+
     def greet(self, seconds: float) -> BoltConnection:
         """Open a connection. Raises ``ConnectionLost`` or ``QueryError``."""
         endpoint = _SocketPair(str(self.root), connect=self.open_socket)
         try:
-            connection = _InProcessConnection(endpoint, seconds)
+            connection = self.new_connection(endpoint, seconds)
         except Refused as error:
             raise refused(error, endpoint) from None
         connection.read_only, self._greeted = self.read_only, connection
@@ -173,8 +189,8 @@ class OpenedPool(DirectoryPool):
     def __init__(self, root: Path | None, settings: Mapping[str, Any], access: OpenMode) -> None:
         super().__init__(Fixed(()), root or Path())
         self._settings = settings
-        self.read_only = access is OpenMode.READ_ONLY
-        self._database = REGISTRY.acquire(root, settings, self, access)
+        self.read_only = access is databases.OpenMode.READ_ONLY
+        self._database = registry.REGISTRY.acquire(root, settings, self, access)
         self.root = self._database.root
 
     @property
@@ -184,7 +200,9 @@ class OpenedPool(DirectoryPool):
         if self.read_only:
             place += ", read-only"
         return (
-            f"{place}, served at {_address(database.gateway)}" if database.gateway.port else place
+            f"{place}, served at {_address(database.gateway.port)}"
+            if database.gateway.port
+            else place
         )
 
     def serve(self, port: int) -> str:
@@ -193,7 +211,8 @@ class OpenedPool(DirectoryPool):
             self._served_place("fork")
         else:
             self._open_again()
-        return listen(self._database.gateway, port)
+        gateway = self._database.gateway
+        return listen(port, gateway.port, gateway.listen)
 
     def close(self) -> None:
         super().close()
@@ -219,7 +238,9 @@ class OpenedPool(DirectoryPool):
         """Reopen the directory if it was released as unused, or if this is a forked child."""
         database = self._database
         if (database.is_released or database.process != os.getpid()) and not self.closed:
-            self._database = REGISTRY.acquire(self.root, self._settings, self, database.access)
+            self._database = registry.REGISTRY.acquire(
+                self.root, self._settings, self, database.access
+            )
 
     def open_socket(self) -> socket.socket:
         self._open_again()
@@ -230,7 +251,7 @@ class OpenedPool(DirectoryPool):
             self.place = self._served_place("fork")
             return super()._connect(deadline)
         try:
-            return self.greet(CALL_SECONDS_MAX)
+            return self.greet(gateways.CALL_SECONDS_MAX)
         except ConnectionLost as error:
             self.check_open()
             raise NotReachable(f"{self.root} does not answer: {error}") from None
@@ -258,25 +279,24 @@ class _ReadOnlyPlace:
         return []
 
     def new_pool(self) -> OpenedPool:
-        return OpenedPool(self.root, self.settings, OpenMode.READ_ONLY)
+        return OpenedPool(self.root, self.settings, databases.OpenMode.READ_ONLY)
 
 
-def listen(gateway: InProcessGateway, port: int) -> str:
-    """Make a gateway listen on ``port`` if it is not listening yet, and return its address."""
+def listen(port: int, current: int, open_port: Callable[[int], int]) -> str:
+    """Open ``port`` unless the port ``current`` is open already, and return the address."""
     if type(port) is not int or not 0 <= port <= PORT_MAX:
         raise _bad_port(f"{port!r} is not a port")
-    if not gateway.port:
-        try:
-            gateway.listen(port)
-        except OSError as error:
-            raise _bad_port(f"{HOST}:{port} cannot be used: {error.strerror or error}") from None
-    if port not in (0, gateway.port):
-        raise _bad_port(f"the database is served at {_address(gateway)} already")
-    return _address(gateway)
+    try:
+        current = current or open_port(port)
+    except OSError as error:
+        raise _bad_port(f"{HOST}:{port} cannot be used: {error.strerror or error}") from None
+    if port not in (0, current):
+        raise _bad_port(f"the database is served at {_address(current)} already")
+    return _address(current)
 
 
-def _address(gateway: InProcessGateway) -> str:
-    return f"bolt://{HOST}:{gateway.port}"
+def _address(port: int) -> str:
+    return f"bolt://{HOST}:{port}"
 
 
 def _bad_port(message: str) -> ConfigurationError:

@@ -8,7 +8,7 @@ servers exchange.
 from __future__ import annotations
 
 from rayft.actors.base.config import ConfigurationError
-from rayft.actors.base.errors import RayftError
+from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary
 from rayft.actors.tools.client.connecting import connect, open
@@ -34,6 +34,7 @@ __all__ = [
     "Branch",
     "ConfigurationError",
     "Database",
+    "DirectoryRefused",
     "FileImportSummary",
     "FollowStatus",
     "Follower",

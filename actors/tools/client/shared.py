@@ -1,37 +1,64 @@
 """The connections of a handle to a directory that processes share (``in_process/sharing.py``).
 
 If the handle needs a connection and no process serves the directory, the handle's own process tries
-to become the server. Queries treat such a take-over as a lost connection, like a failover in a
-cluster (``query_runner.py``).
+to become the server, or starts a background server. Queries treat such a take-over as a lost
+connection, like a failover in a cluster (``query_runner.py``).
 """
 
 from __future__ import annotations
 
 import os
+import shlex
 import socket
+import threading
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from importlib import metadata
 from math import inf
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from rayft._dataclasses import dataclass
+from rayft._lazy_modules import LazyModule, was_reinstalled
 from rayft.actors.base.config import ConfigurationError
-from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.base.formats import installed_version
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
-from rayft.actors.database.gateway.security.handle_access import is_ours
-from rayft.actors.database.rpc.local_sockets import is_private
+from rayft.actors.database.rpc.local_sockets import is_ours, is_private
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.launch.in_process.database import InProcessDatabase, OpenMode
-from rayft.actors.launch.in_process.registry import REGISTRY
-from rayft.actors.launch.in_process.server import SERVER_ID
-from rayft.actors.launch.in_process.sharing import Announcement, ServedElsewhere, announcement
-from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Endpoint
+from rayft.actors.launch.in_process.background import start_server
+from rayft.actors.launch.in_process.sharing import (
+    PORT,
+    READ_ONLY,
+    SERVER_ID,
+    Announcement,
+    ServedElsewhere,
+    announcement,
+    is_served,
+    is_suspended,
+    prepare,
+)
+from rayft.actors.tools.client.bolt_connection import (
+    BoltConnection,
+    ConnectionLost,
+    Endpoint,
+    Unresponsive,
+)
 from rayft.actors.tools.client.cancellation import check_not_given_up
 from rayft.actors.tools.client.discovery import Place
 from rayft.actors.tools.client.errors import NotReachable
-from rayft.actors.tools.client.opened import DirectoryPool, listen
+from rayft.actors.tools.client.guest_port import GuestPort
+from rayft.actors.tools.client.opened import DirectoryConnection, DirectoryPool, listen
+
+if TYPE_CHECKING:
+    from rayft.actors.launch.in_process import database as databases
+    from rayft.actors.launch.in_process import registry
+    from rayft.actors.launch.in_process.database import InProcessDatabase
+else:
+    databases = LazyModule("rayft.actors.launch.in_process.database")
+    registry = LazyModule("rayft.actors.launch.in_process.registry")
 
 __all__ = ["SharedPlace", "SharedPool"]
 
@@ -39,8 +66,14 @@ __all__ = ["SharedPlace", "SharedPool"]
 OPEN_SECONDS_MAX = 180.0
 # The minimum time that a query waits for a take-over, even if its own timeout has passed.
 TAKE_OVER_SECONDS_MIN = 5.0
-CONNECT_SECONDS_MAX = 2.0
+CONNECT_SECONDS_MAX, GREETING_SECONDS_MAX = 2.0, 5.0
 POLL_SECONDS_MIN, POLL_SECONDS_MAX = 0.005, 0.1
+# How long the serving process may be suspended before its guests give up.
+SUSPENDED_SECONDS_MAX = 3.0
+# After this much silence, a connection looks whether the serving process is suspended.
+SILENT_SECONDS = 1.0
+
+T = TypeVar("T")
 
 
 class _OutOfReach(ConnectionRefusedError):
@@ -48,6 +81,32 @@ class _OutOfReach(ConnectionRefusedError):
 
     If the socket was only deleted, that process soon creates a new one.
     """
+
+
+class _GuestConnection(DirectoryConnection):
+    """A connection that stops waiting for a serving process that is suspended."""
+
+    def __init__(self, endpoint: Endpoint, seconds: float, root: Path) -> None:
+        self._root = root
+        super().__init__(endpoint, seconds)
+
+    def _watched(self, call: Callable[[Any], T], argument: Any) -> T:
+        usual = self._socket.gettimeout()
+        deadline = time.monotonic() + (usual or inf)
+        try:
+            while True:
+                self._socket.settimeout(min(usual or inf, SILENT_SECONDS))
+                try:
+                    return super()._watched(call, argument)
+                except TimeoutError:
+                    if time.monotonic() >= deadline:
+                        raise
+                if process := _suspended_server(self._root):
+                    self.lost = True
+                    reason = f"process {process}, which serves {self._root}, is suspended"
+                    raise Unresponsive(reason, sent=True)
+        finally:
+            self._socket.settimeout(usual)
 
 
 @dataclass(frozen=True)
@@ -60,6 +119,8 @@ class SharedPlace:
     root: Path
     settings: Mapping[str, Any]
     identity: str = ""
+    idle_seconds: float = 0.0  # with 0, the handle's process serves, and no background server
+    read_only: bool = False
 
     def endpoints(self) -> list[Endpoint]:
         return []
@@ -77,14 +138,27 @@ class SharedPool(DirectoryPool):
         super().__init__(place, place.root)
         self._served: InProcessDatabase | None = None  # set if this process is the server
         self._announced: Announcement | None = None  # the details of the last server reached
+        self.read_only = place.read_only
+        self._release = installed_version()
+        self._port: GuestPort | None = None
+        # The locks are kept by process id, because a forked child may inherit a held one.
+        self._locks: dict[tuple[int, str], threading.Lock] = {}
 
     @classmethod
-    def open(cls, root: Path, settings: Mapping[str, Any]) -> SharedPool:
-        """Become the directory's server, or connect to the process that already is.
+    def open(cls, place: SharedPlace) -> SharedPool:
+        """Connect to the directory's server. If there is none, become it, or start it.
 
         The server's settings are remembered, in case this process takes over later.
         """
-        self = cls(SharedPlace(root, settings))
+        self = cls(place)
+        root = place.root
+        settings = place.settings
+        if place.read_only and not is_served(root) and not any(root.glob("server_*")):
+            raise DirectoryRefused(
+                f"{root} holds no database. Check the path, or leave read_only out to make one."
+            )
+        if (older := announcement(root)) is not None and older.gives_way and is_served(root):
+            start_server(root, _known(older.settings), older.idle_seconds, check_not_given_up)
         connection = self._connect(time.monotonic() + OPEN_SECONDS_MAX)
         if self._served is not None:
             theirs = self._served.settings
@@ -95,27 +169,51 @@ class SharedPool(DirectoryPool):
             connection.close()
             message = f"{root} is served by process {self._server()}, with other arguments"
             remedy = "give the same arguments in all processes, or leave them out"
+            if self._announced is not None and self._announced.idle_seconds:
+                remedy += f"; to change them, first run rayft stop {shlex.quote(str(root))}"
             raise ConfigurationError("rayft.open", "", message, remedy)
-        known = {key: value for key, value in theirs.items() if hasattr(DEFAULT_QUERIES, key)}
-        self.place = replace(self.place, settings=known, identity=_identity(root))
+        self.place = replace(self.place, settings=_known(theirs), identity=_identity(root))
         self.give(connection)
         return self
 
     @property
     def location(self) -> str:
-        return f"{self.root}, shared"
+        return f"{self.root}, shared" + ", read-only" * self.read_only
+
+    def take(self, seconds: float) -> BoltConnection:
+        # A request that is sent to a suspended process would have an unknown outcome.
+        if (server := self._announced) is not None and is_suspended(server.process):
+            self._check_waiting()
+        return super().take(seconds)
+
+    def new_connection(self, endpoint: Endpoint, seconds: float) -> DirectoryConnection:
+        if self.own_server() is not None:
+            return super().new_connection(endpoint, seconds)
+        return _GuestConnection(endpoint, seconds, self.root)
 
     def serve(self, port: int) -> str:
         self.give(self.take(OPEN_SECONDS_MAX))
-        if (served := self.own_server()) is None:
-            raise RayftError(
-                f"Process {self._server()} serves {self.root}, and only that one can open a port. "
-                "For network clients, serve the directory with the command rayft."
-            )
-        return listen(served.gateway, port)
+        with self._lock("port"):
+            lent = 0 if self._port is None or self._port.closed.is_set() else self._port.number
+            if (served := self.own_server()) is None or lent or self.read_only:
+                return listen(port, lent, self._open_port)
+            return listen(port, served.gateway.port, served.gateway.listen)
+
+    def _open_port(self, port: int) -> int:
+        self._port = GuestPort(port, self._offer_port)
+        return self._port.number
+
+    def _offer_port(self) -> socket.socket:
+        self.give(self._connect(time.monotonic() + OPEN_SECONDS_MAX))
+        return self._join(announcement(self.root), PORT)
+
+    def _lock(self, name: str) -> threading.Lock:
+        return self._locks.setdefault((os.getpid(), name), threading.Lock())
 
     def close(self) -> None:
         super().close()
+        if self._port is not None:
+            self._port.close()
         if self._served is not None and self._served.process == os.getpid():
             self._served.remove_user(self)
 
@@ -134,8 +232,10 @@ class SharedPool(DirectoryPool):
         take_over_deadline = max(deadline, time.monotonic() + TAKE_OVER_SECONDS_MIN)
         pause, reach_deadline = POLL_SECONDS_MIN, inf
         while True:
+            self._check_waiting()
+            seconds = min(deadline - time.monotonic(), GREETING_SECONDS_MAX)
             try:
-                return self.greet(max(deadline - time.monotonic(), CONNECT_SECONDS_MAX))
+                return self.greet(max(seconds, CONNECT_SECONDS_MAX))
             except ConnectionLost as reason:
                 is_far, now = isinstance(reason.__cause__, _OutOfReach), time.monotonic()
                 reach_deadline = min(reach_deadline, now + TAKE_OVER_SECONDS_MIN) if is_far else inf
@@ -147,17 +247,26 @@ class SharedPool(DirectoryPool):
                         f"({reason}). Nothing was done. If it hangs, end it: another process then "
                         "takes its place."
                     ) from None
-            self.check_open()
-            check_not_given_up()
             time.sleep(pause)
             pause = min(2 * pause, POLL_SECONDS_MAX)
 
+    def _check_waiting(self) -> None:
+        """Raise if there is no point in waiting for the server any longer."""
+        self.check_open()
+        check_not_given_up()
+        if process := _suspended_server(self.root):
+            raise NotReachable(
+                f"Process {process} serves {self.root}, and is suspended, as by Ctrl-Z. Nothing "
+                f"was done. Resume it with fg or kill -CONT {process}, or kill it: another process "
+                "then takes its place. With background=True, no program serves the others."
+            )
+
     def open_socket(self) -> socket.socket:
         if (served := self.own_server()) is not None:
-            return served.gateway.connect()
+            return served.gateway.connect(read_only=self.read_only)
         if self._announced is not None:
             try:
-                return _connected(self._announced)
+                return self._join(self._announced)
             except OSError:
                 self._announced = None
         # If the database is gone, opening the directory below would create a new, empty one.
@@ -166,20 +275,71 @@ class SharedPool(DirectoryPool):
                 f"{self.root} no longer holds the database that was opened: it was removed or "
                 "replaced, or this is another host. Nothing was done."
             )
-        try:
-            served = REGISTRY.acquire(self.root, self.place.settings, self, OpenMode.SHARED)
-        except ServedElsewhere:
-            found = announcement(self.root)
-            if found is None or not found.socket:
-                raise ConnectionRefusedError(
-                    "the serving process is opening or closing the directory"
-                ) from None
-            connected, self._announced = _connected(found), found
-            return connected
+        if self.place.idle_seconds:
+            self._start_background_server()
+        elif not is_served(self.root) or self._server() == os.getpid():
+            with suppress(ServedElsewhere):
+                return self._become_server().gateway.connect(read_only=self.read_only)
+        elif not self.place.identity:
+            prepare(self.root)  # raises if the directory is another user's
+        server = announcement(self.root)
+        connected = self._join(server)
+        self._announced = server
+        return connected
+
+    def _start_background_server(self) -> None:
+        place = self.place
+        with self._lock("start"):
+            if not is_served(self.root):
+                start_server(self.root, place.settings, place.idle_seconds, self._check_waiting)
+
+    def _become_server(self) -> InProcessDatabase:
+        if was_reinstalled() and self._release not in _releases_on_disk():
+            raise NotReachable(
+                f"Rayft {self._release} was upgraded or removed while this program was running, so "
+                f"it cannot serve {self.root}. Nothing was done. Restart the program."
+            )
+        access = databases.OpenMode.SHARED
+        served = registry.REGISTRY.acquire(self.root, self.place.settings, self, access)
         self._served = served
         if self.closed:  # another thread has closed the pool meanwhile
             served.remove_user(self)
-        return served.gateway.connect()
+        return served
+
+    def _join(self, server: Announcement | None, request: bytes = b"") -> socket.socket:
+        """Connect to a server's socket, and send the bytes that precede Bolt, if any."""
+        if server is None or not server.socket:
+            raise ConnectionRefusedError("the serving process is opening or closing the directory")
+        request = READ_ONLY * self.read_only + request
+        if request and not server.release:
+            raise DirectoryRefused(
+                f"Process {server.process} serves {self.root} with an older release of Rayft, "
+                "which lets no guest use read_only or serve(). Restart it with this release."
+            )
+        connected = _connected(server)
+        with suppress(OSError):  # the next use of the socket reports that it is broken
+            connected.sendall(request)
+        return connected
+
+
+def _known(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Leave out the settings that only another release has."""
+    return {key: value for key, value in settings.items() if hasattr(DEFAULT_QUERIES, key)}
+
+
+def _releases_on_disk() -> list[str]:
+    return [package.version for package in metadata.distributions(name="rayft")][:1]
+
+
+def _suspended_server(root: Path) -> int:
+    """Wait out a short pause of the serving process. Return its id if it stays suspended, or 0."""
+    if (server := announcement(root)) is None:
+        return 0
+    for _ in range(round(SUSPENDED_SECONDS_MAX / POLL_SECONDS_MAX)):
+        if not (is_suspended(server.process) and is_served(root)):
+            return 0
+        time.sleep(POLL_SECONDS_MAX)
+    return server.process
 
 
 def _connected(announced: Announcement) -> socket.socket:

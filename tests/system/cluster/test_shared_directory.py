@@ -12,11 +12,14 @@ import socket
 import subprocess
 import sys
 import threading
+import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import neo4j
 import pytest
+from other_process import Other
 from running import eventually, frozen
 
 import rayft
@@ -27,47 +30,9 @@ from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.launch.in_process import sharing
 from rayft.actors.launch.in_process.sharing import announcement
-from rayft.actors.tools.client import bolt_connection
+from rayft.actors.tools.client import bolt_connection, shared
 
 pytestmark = pytest.mark.extended
-
-# Evaluates each line of its input, and prints the value or the error.
-OTHER = """
-import os, sys, time, rayft
-for line in sys.stdin:
-    try:
-        print(eval(line), flush=True)
-    except rayft.RayftError as error:
-        print(*str(error).split(), flush=True)
-"""
-
-
-class Other:
-    """Another process."""
-
-    def __init__(self, root, **environment):
-        self.root = root
-        self.process = subprocess.Popen(
-            [sys.executable, "-W", "ignore", "-c", OTHER],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            text=True,
-            env={**os.environ, **environment},
-        )
-
-    def tell(self, expression):
-        print(expression, file=self.process.stdin, flush=True)
-
-    def ask(self, expression):
-        self.tell(expression)
-        return self.process.stdout.readline().strip()
-
-    def open(self, arguments="shared=True"):
-        return self.ask(f"(db := rayft.open({str(self.root)!r}, {arguments}))")
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
 
 
 @pytest.fixture
@@ -135,11 +100,9 @@ def test_where_different_ways_to_open_meet(root, other):
         with pytest.raises(rayft.ConfigurationError, match="without shared=True"):
             rayft.open(root, shared=True)
     with rayft.open(root, shared=True):
-        for arguments in ("", "read_only=True"):
-            assert "Open it with shared=True here, too" in other.open(arguments)
+        assert "Open it with shared=True here, too" in other.open("")
         assert "other arguments" in other.open("shared=True, allow_user_functions=True")
         other.open()
-        assert f"Process {os.getpid()} serves" in other.ask("db.serve()")
     with rayft.open(root, read_only=True):
         assert "read_only=True" in other.ask("db.query('RETURN 1')")
         assert "read-only" in other.open("read_only=True")
@@ -327,7 +290,13 @@ def test_a_socket_out_of_reach_is_not_waited_for(root, monkeypatch):
         server.release()
 
 
-def test_a_timeout_holds_while_the_serving_process_is_paused(root, other, monkeypatch):
+@pytest.fixture
+def pauses_look_like_hangs(monkeypatch):
+    monkeypatch.setattr(shared, "is_suspended", lambda _: False)
+
+
+@pytest.mark.usefixtures("pauses_look_like_hangs")
+def test_a_timeout_holds_while_the_serving_process_hangs(root, other, monkeypatch):
     other.open()
     with ExitStack() as stack:
         small, large, begins, commits = (
@@ -356,6 +325,7 @@ def test_a_timeout_holds_while_the_serving_process_is_paused(root, other, monkey
         assert count(small) <= 2
 
 
+@pytest.mark.usefixtures("pauses_look_like_hangs")
 def test_a_write_that_was_sent_is_not_said_to_be_undone(root, other, monkeypatch):
     monkeypatch.setattr("rayft.actors.tools.client.query_runner.RECONNECT_SECONDS_MAX", 0.1)
     other.open()
@@ -364,3 +334,83 @@ def test_a_write_that_was_sent_is_not_said_to_be_undone(root, other, monkeypatch
         with pytest.raises(rayft.QueryError, match="may or may not") as caught:
             db.query("CREATE ()")
     assert "Nothing was done" not in str(caught.value)
+
+
+def test_a_suspended_server_is_named(root, other, monkeypatch):
+    monkeypatch.setattr(shared, "SUSPENDED_SECONDS_MAX", 0.1)
+    monkeypatch.setattr(shared, "SILENT_SECONDS", 0.05)
+    other.open()
+    named = f"rocess {other.process.pid}.* is suspended"
+    with rayft.open(root, shared=True) as db, rayft.open(root, shared=True) as begun:
+        begun.query("BEGIN")
+        db.query("CALL apoc.util.sleep(200)")  # a silent server is not a suspended one
+        with frozen(other.process.pid):
+            eventually(lambda: sharing.is_suspended(other.process.pid), "the signal")
+            with pytest.raises(rayft.NotReachable, match=f"{named}.*Nothing was done"):
+                db.query("CREATE ()")
+            with pytest.raises(rayft.NotReachable, match=named):
+                rayft.open(root, shared=True)
+            with pytest.raises(rayft.QueryError, match=named):
+                begun.query("CREATE ()")
+        assert count(db) == 0
+
+
+def test_the_port_of_a_guest_outlives_the_server_and_ends_with_its_handle(root, other):
+    other.open()
+    with rayft.open(root, shared=True) as db:
+        address = db.serve()
+        port = int(address.rpartition(":")[2])
+        for _ in range(2):
+            with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=60) as page:
+                assert b"rayft_server_up" in page.read()
+            with neo4j.GraphDatabase.driver(f"neo4j://127.0.0.1:{port}") as driver:
+                driver.execute_query("CREATE ()")
+            other.kill()
+        assert db.serve() == address
+        stays = rayft.open(root, shared=True)
+        client = bolt_connection.BoltConnection(bolt_connection.Endpoint("127.0.0.1", port))
+    with stays:
+        eventually(lambda: client.is_stale, "the end of the port's connection")
+        client.abort()
+        socket.create_server(("127.0.0.1", port)).close()
+        assert count(stays) == 2
+
+
+WRITES = (
+    "CREATE ()",
+    "UNWIND [1] AS x CALL (x) { CREATE () } IN TRANSACTIONS",
+    "CREATE INDEX FOR (n:A) ON (n.x)",
+    "CREATE DATABASE more",
+    "CREATE BRANCH trial",
+    "CREATE USER ada SET PASSWORD 'her password'",
+    "ERASE DELETED DATA",
+)
+
+
+def test_a_reader_joins_and_keeps_no_writer_out(root, other):
+    other.open()
+    with rayft.open(root, read_only=True) as db, rayft.connect(db.serve()) as client:
+        for written in (1, 2):
+            other.ask("db.query('CREATE ()').all()")
+            with pickle.loads(pickle.dumps(db)) as passed:
+                for reader, statement in itertools.product((db, client, passed), WRITES):
+                    with pytest.raises(rayft.QueryError) as caught:
+                        reader.query(statement)
+                    assert caught.value.code.endswith("AccessMode")
+            other.ask("db.close()")
+            assert db.execute_read(count) == written
+            assert "shared" in other.open()
+
+
+def test_an_unreadable_directory_is_called_so(root, other):
+    rayft.open(root).close()
+    other.ask("(export := __import__('rayft.actors.cli.transfer.export_command', {}, {}, 'x'))")
+    other.ask("__import__('rayft.actors.cli.directory_port'), rayft.open")
+    other.ask("setattr(sys, 'stderr', sys.stdout), os.geteuid() or os.seteuid(65534)")
+    root.chmod(0)
+    try:
+        for arguments in ("", "shared=True", "background=True", "read_only=True"):
+            assert "cannot be read: Permission denied" in other.open(arguments)
+        assert "cannot be read" in other.ask(f"export.export(['out.jsonl', '-a', {str(root)!r}])")
+    finally:
+        root.chmod(0o700)

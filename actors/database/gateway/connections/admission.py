@@ -41,7 +41,17 @@ __all__ = [
 class Visitor:
     """The admission record of one client connection, until its socket is closed."""
 
-    __slots__ = ("_abort", "_admission", "address", "authenticated", "left", "since", "transport")
+    __slots__ = (
+        "__weakref__",
+        "_abort",
+        "_admission",
+        "address",
+        "authenticated",
+        "left",
+        "read_only",
+        "since",
+        "transport",
+    )
 
     def __init__(
         self,
@@ -58,6 +68,7 @@ class Visitor:
         self.transport: WriteTransport | None = None
         self.left = left  # called once, when the connection's slot is released
         self.authenticated = False
+        self.read_only = False  # the connection belongs to ``rayft.open(read_only=True)``
 
     def abort(self) -> None:
         """End the connection at once."""

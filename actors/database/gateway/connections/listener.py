@@ -79,13 +79,17 @@ class Listener:
                 listening = socket.create_server(
                     place, family=family, backlog=BACKLOG, reuse_port=shared
                 )
-                listening.setblocking(False)
-                self.sockets.append(listening)
-                loop.add_reader(listening, self._accept, listening)
+                self.adopt(listening)
         except OSError:
             self.close()
             raise
         return int(self.sockets[0].getsockname()[1])
+
+    def adopt(self, listening: socket.socket) -> None:
+        """Accept connections on a socket that listens already, and close it with the others."""
+        listening.setblocking(False)
+        self.sockets.append(listening)
+        asyncio.get_running_loop().add_reader(listening, self._accept, listening)
 
     def balance_at(self, place: str) -> None:
         """Start distributing connections to the gateway's other processes."""

@@ -14,10 +14,8 @@ from __future__ import annotations
 
 import asyncio
 import hmac
-import os
 import secrets
 import socket
-import struct
 from collections.abc import Callable, Mapping
 from enum import Enum, auto
 from pathlib import Path
@@ -30,7 +28,7 @@ from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.gateway.session.failures import RequestFailed
-from rayft.actors.database.rpc.local_sockets import socket_path
+from rayft.actors.database.rpc.local_sockets import is_ours, socket_path
 from rayft.bolt import status as codes
 
 __all__ = [
@@ -38,7 +36,6 @@ __all__ = [
     "HandleAuthenticator",
     "HandleListener",
     "SocketKind",
-    "is_ours",
     "new_secret",
 ]
 
@@ -185,13 +182,3 @@ def _remove_dead(directory: Path, port: int) -> None:
 def new_secret() -> str:
     """Generate a random 256-bit secret."""
     return secrets.token_urlsafe(32)
-
-
-def is_ours(accepted: socket.socket) -> bool:
-    """Whether the peer of a Unix socket is this process's user, or root."""
-    if not hasattr(socket, "SO_PEERCRED"):
-        return True
-    layout = struct.Struct("3i")
-    found = accepted.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, layout.size)
-    _, user, _ = layout.unpack(found)
-    return user in (0, os.getuid())

@@ -112,10 +112,11 @@ def test_readers_and_writers_keep_each_other_out(tmp_path):
     ("arguments", "words"),
     [
         ({"directory": "missing", "read_only": True}, "holds no database"),
-        (
-            {"directory": "missing", "read_only": True, "shared": True},
-            "opens the directory for writing",
-        ),
+        ({"directory": "missing", "read_only": True, "shared": True}, "holds no database"),
+        ({"directory": "missing", "read_only": True, "background": True}, "holds no database"),
+        ({"directory": "missing", "idle_timeout": 1}, "add background=True"),
+        ({"directory": "missing", "idle_timeout": 0, "background": True}, "positive number"),
+        ({"background": True}, "needs a directory"),
         ({"read_only": True}, "needs a directory"),
         ({"shared": True}, "needs a directory"),
     ],

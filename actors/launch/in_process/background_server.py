@@ -1,0 +1,138 @@
+"""The program that serves a shared directory for ``rayft.open(background=True)``.
+
+It opens the directory as any program with ``shared=True`` does, prints one report for the program
+that has started it (``background.py``), and closes its output. It ends when it has had no client
+for a while, on a signal, when its directory is gone, or when pip has replaced its code.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import signal
+import sys
+import time
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from math import inf
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from rayft._lazy_modules import LazyModule, was_reinstalled
+from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.launch.in_process.background import GIVE_WAY, REFUSED, signal_server
+from rayft.actors.launch.in_process.sharing import ServedElsewhere, announcement, is_served
+from rayft.actors.platform.without_pandas import without_pandas
+
+if TYPE_CHECKING:
+    from rayft.actors.launch.in_process import database as databases
+    from rayft.actors.launch.in_process import registry
+else:
+    databases = LazyModule("rayft.actors.launch.in_process.database")
+    registry = LazyModule("rayft.actors.launch.in_process.registry")
+
+__all__: list[str] = []
+
+POLL_SECONDS, LOCK_POLL_SECONDS = 0.25, 0.02
+# How long to wait for another server that is starting, and for an older one that is ending.
+TURN_SECONDS_MAX, REPLACE_SECONDS_MAX = 20.0, 150.0
+# How long a server that gives way waits for a moment without statements and open results.
+GIVE_WAY_SECONDS_MAX = 30.0
+# However short the idle timeout is, the program that has started the server has time to connect.
+LIFE_SECONDS_MIN = 2.0
+
+
+class _BackgroundServer:
+    def __init__(self, root: Path, settings: Mapping[str, Any], idle_seconds: float) -> None:
+        self._root = root
+        self._settings = settings
+        self._idle_seconds = idle_seconds
+        self._end_by = inf  # finite once the server was asked to end
+
+    def is_in_use(self) -> bool:
+        return True
+
+    def end_within(self, seconds: float) -> None:
+        self._end_by = min(self._end_by, time.monotonic() + seconds)
+
+    def open(self) -> databases.InProcessDatabase | None:
+        """Open the directory. Returns None if a process serves it that does not give way."""
+        deadline = time.monotonic() + REPLACE_SECONDS_MAX
+        while time.monotonic() < deadline:
+            other = announcement(self._root) if is_served(self._root) else None
+            if other is not None and not other.gives_way:
+                break
+            with without_pandas():
+                acquire = registry.REGISTRY.acquire
+            if not self._root.exists():
+                raise DirectoryRefused(f"{self._root} was removed while it was being opened.")
+            # The older server is asked only now, so that it serves while the engine is loaded.
+            if other is not None and not signal_server(other, GIVE_WAY) and is_served(self._root):
+                break
+            with suppress(ServedElsewhere):
+                shared = databases.OpenMode.SHARED
+                return acquire(self._root, self._settings, self, shared, self._idle_seconds)
+            time.sleep(LOCK_POLL_SECONDS)
+        return None
+
+    def serve(self, database: databases.InProcessDatabase) -> None:
+        """Return when it is time to end."""
+        began = time.monotonic()
+        while not database.closing.wait(POLL_SECONDS):
+            if was_reinstalled():
+                self.end_within(GIVE_WAY_SECONDS_MAX)
+            now = time.monotonic()
+            if now >= self._end_by or (self._end_by < inf and not database.gateway.is_busy):
+                return
+            is_unused = database.gateway.unused_seconds() >= self._idle_seconds
+            if is_unused and now - began >= LIFE_SECONDS_MIN:
+                return
+
+
+@contextmanager
+def _turn_to_start(root: Path) -> Iterator[None]:
+    """Wait for other servers that are starting, so that only one of them loads the engine."""
+    directory = os.open(root, os.O_RDONLY)
+    deadline = time.monotonic() + TURN_SECONDS_MAX
+    try:
+        with suppress(OSError):  # some file systems cannot lock a directory
+            while time.monotonic() < deadline:
+                with suppress(BlockingIOError):
+                    fcntl.flock(directory, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                    break
+                time.sleep(LOCK_POLL_SECONDS)
+        yield
+    finally:
+        os.close(directory)
+
+
+def _report(text: str) -> None:
+    with suppress(OSError):  # the program that has started this one may have ended
+        print(text, flush=True)
+    with open(os.devnull, "wb") as nowhere:
+        os.dup2(nowhere.fileno(), sys.stdout.fileno())
+        os.dup2(nowhere.fileno(), sys.stderr.fileno())
+
+
+def _main(root: Path, arguments: Mapping[str, Any]) -> None:
+    if os.fork():  # the server is no child of the program, which need not wait for it
+        os._exit(0)
+    server = _BackgroundServer(root, arguments["settings"], arguments["idle_seconds"])
+    signal.signal(signal.SIGTERM, lambda *_: server.end_within(0.0))
+    signal.signal(GIVE_WAY, lambda *_: server.end_within(GIVE_WAY_SECONDS_MAX))
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+    try:
+        with _turn_to_start(root):
+            database = server.open()
+    except (RayftError, OSError) as error:
+        _report(f"{REFUSED}{error}")
+        return
+    _report("served")
+    if database is not None:
+        server.serve(database)
+        database.close()
+
+
+if __name__ == "__main__":
+    _main(Path(sys.argv[1]), json.loads(sys.argv[2]))
