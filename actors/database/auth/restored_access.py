@@ -30,7 +30,14 @@ from rayft.actors.database.auth.roles import (
 )
 from rayft.actors.database.auth.saved_access import decode_access, denials_of
 from rayft.actors.database.auth.user_changes import ROLES_BYTES_MAX
-from rayft.actors.database.auth.users import USERS_MAX, User, UserChange, Users, name_problem
+from rayft.actors.database.auth.users import (
+    USERS_MAX,
+    User,
+    UserChange,
+    Users,
+    is_stored_name,
+    name_problem,
+)
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     DatabaseDirectory,
@@ -313,8 +320,8 @@ class _AccessMerge:
         for name, role in saved.roles.items():
             if role is FIRST_ROLES.get(name):
                 continue
-            if problem := name_problem(name, "role"):
-                raise refused(f"The backup is damaged: {problem}")
+            if not is_stored_name(name):
+                raise refused(f"The backup is damaged: {name_problem(name, 'role')}")
             if not self._roles_called(name):
                 self._roles[name] = RoleChange(name, former_names=tuple(role.former_names))
             elif name == PUBLIC:

@@ -45,6 +45,7 @@ __all__ = [
     "User",
     "UserChange",
     "Users",
+    "is_stored_name",
     "name_problem",
     "unique_text",
     "user_id",
@@ -123,7 +124,11 @@ class User:
             user = replace(user, succeeds=tuple(map(str, user.succeeds)))
         except (KeyError, TypeError) as error:
             raise ValueError(f"a user's record is damaged: {error!r}") from error
-        if name_problem(user.name) or not is_hash(user.password) or type(user.login) is not int:
+        if (
+            not is_stored_name(user.name)
+            or not is_hash(user.password)
+            or type(user.login) is not int
+        ):
             raise ValueError("a user's record is damaged")
         return user
 
@@ -382,6 +387,11 @@ def unique_text(cluster_id: str, random_text: str) -> str:
 def user_id(name: str, unique: str) -> str:
     """Build a new user's id. It contains the name, so a dropped owner can still be displayed."""
     return f"{name}{_ID_SEPARATOR}{unique}"
+
+
+def is_stored_name(name: str) -> bool:
+    """Whether some leader may have accepted ``name``. Its Python may know more characters."""
+    return not name_problem(name.encode("ascii", "replace").decode())
 
 
 def name_problem(name: str, what: str = "user") -> str:

@@ -12,6 +12,7 @@ Case is folded as in Lucene (``case_folding.py``). A query term that is not toke
 from __future__ import annotations
 
 import re
+import unicodedata
 from collections.abc import Callable
 from functools import cache, partial
 from typing import Final
@@ -23,9 +24,12 @@ from rayft._dataclasses import dataclass
 from rayft.graph.storage.index import case_folding
 from rayft.graph.storage.index.case_folding import lower
 
-__all__ = ["ANALYZERS", "DEFAULT_ANALYZER", "Analyzer", "find_analyzer"]
+__all__ = ["ANALYZERS", "DEFAULT_ANALYZER", "TERMS_VERSION", "Analyzer", "find_analyzer"]
 
 DEFAULT_ANALYZER: Final = "standard-no-stop-words"
+# All that terms depend on. ``regex`` has tables of Unicode of its own, apart from Python's.
+# Increment the first number whenever an analyzer's output changes.
+TERMS_VERSION: Final = f"1 {Stemmer.version()} {unicodedata.unidata_version} {regex.__version__}"
 
 Split = Callable[[str], list[str]]
 

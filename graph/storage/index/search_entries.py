@@ -147,7 +147,7 @@ class SearchIndex(Index):
 
     segmented = True
     # The version of the term encoding. Stored segments are usable only if their version matches.
-    terms_version: ClassVar[bytes] = b"1"
+    terms_version = b"1"
     batch_rows: ClassVar[int] = 1_024  # the number of entities per call of ``enter``
     # Whether entities have keys, from which a write can estimate its size with ``key_bytes``.
     has_keys: ClassVar[bool] = True

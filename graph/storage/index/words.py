@@ -16,7 +16,6 @@ rechecks that property's texts.
 from __future__ import annotations
 
 import math
-import unicodedata
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache
@@ -25,7 +24,6 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
-import Stemmer
 
 from rayft._lazy_modules import LazyModule
 from rayft.graph.storage.base.keys import Key
@@ -201,13 +199,19 @@ class FulltextIndex(SearchIndex):
     __slots__ = ("analyze",)
 
     partial = True
-    # Increment the first number whenever an analyzer's output changes.
-    terms_version = f"1 {Stemmer.version()} {unicodedata.unidata_version}".encode()
 
     def __init__(self, info: IndexInfo) -> None:
         super().__init__(info)
         name = dict(info.options).get("fulltext.analyzer", analyzers.DEFAULT_ANALYZER)
-        self.analyze = analyzers.find_analyzer(str(name))
+        try:
+            self.analyze = analyzers.find_analyzer(str(name))
+        except KeyError:  # PyStemmer can be built on a system's library, with fewer languages
+            self.analyze = lambda text: []
+            self.failure = LookupError(f"this server's PyStemmer lacks the analyzer {name}")
+
+    @property
+    def terms_version(self) -> bytes:  # type: ignore[override]
+        return b"failed" if self.failure else analyzers.TERMS_VERSION.encode()
 
     # keys
 

@@ -159,7 +159,7 @@ def _fill(
         failure = error
     index = reference()
     if index is not None:
-        index.failure, index.expected = failure, 0
+        index.failure, index.expected = failure or index.failure, 0
         index.filled.set()
         BUILDING.progress += 1
 

@@ -19,7 +19,7 @@ import jwt
 from rayft.actors.base.logs import log
 from rayft.actors.database.auth.authentication_settings import OidcSettings
 from rayft.actors.database.auth.roles import PUBLIC
-from rayft.actors.database.auth.users import NOBODY, name_problem
+from rayft.actors.database.auth.users import NOBODY, is_stored_name
 from rayft.actors.database.gateway.cluster.client import Login
 from rayft.actors.database.gateway.security.issuer_keys import IssuerKeys, Key
 from rayft.actors.database.gateway.session.failures import RequestFailed
@@ -155,7 +155,7 @@ class TokenVerifier:
         """
         mapping = self._settings.group_to_role
         mapped = mapping.get(group if group in mapping else group.removeprefix("/"), ())
-        return {role for role in (mapped if mapping else (group,)) if not name_problem(role)} - {
+        return {role for role in (mapped if mapping else (group,)) if is_stored_name(role)} - {
             PUBLIC
         }
 
