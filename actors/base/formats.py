@@ -58,6 +58,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = [
     "BACKUP_MANIFESTS",
+    "CODE_FOR_EACH_PYTHON",
     "DATABASES",
     "ELEMENT_IDS",
     "GROUPS",
@@ -103,6 +104,9 @@ BACKUP_MANIFESTS = 5
 GROUPS = 7
 # From this format on, one request of a restore may hold several parts.
 JOINED_PARTS = 9
+
+# From this format on, a registered function may have code for several versions of Python.
+CODE_FOR_EACH_PYTHON = 11
 
 
 def require(needed: int, in_force: int, what: str) -> None:

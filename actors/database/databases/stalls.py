@@ -12,7 +12,7 @@ from typing import Final
 
 __all__ = ["Cause", "Stalls"]
 
-# Enough for a database's 100 triggers with up to three causes each. The oldest entry is evicted,
+# Enough for a database's 100 triggers with up to five causes each. The oldest entry is evicted,
 # because triggers are created and dropped.
 _STALLS_MAX: Final = 512
 
@@ -20,9 +20,10 @@ _STALLS_MAX: Final = 512
 class Cause(Enum):
     """The reason why background work is stalled."""
 
-    # For the next two causes, the mark is the number of runs dequeued from the trigger's backlog.
+    # For the next three causes, the mark is the number of runs dequeued from the trigger's backlog.
     NO_USER = auto()
     NO_ROOM = auto()
+    NO_FUNCTION = auto()
     # For the next two causes, the mark is the time on the server's clock.
     GAVE_UP = auto()
     TOO_LONG = auto()

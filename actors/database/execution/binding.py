@@ -10,10 +10,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import cache, partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct, structs
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.database.execution.needs import Demand, rights_for
@@ -26,6 +27,11 @@ from rayft.graph.cypher.parser.masking import ALL_LITERALS, masked_text
 from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.engine import KEPT_CHARS_MAX, Engine, Prepared
+
+if TYPE_CHECKING:
+    from rayft.actors.database.execution import function_health
+else:
+    function_health = LazyModule("rayft.actors.database.execution.function_health")
 
 __all__ = ["Binder", "Bound"]
 
@@ -67,16 +73,26 @@ class Binder:
         Statements that are already prepared keep the old functions.
         """
         settings, runtime = self.settings, self._runtime
+        failed_at: dict[str, float] = {}
+
+        def on_unavailable(name: str) -> None:
+            failed_at[name] = runtime.clock()
 
         @cache
         def engine_for(language: int, dialect: str | None) -> Engine:
-            engine = library_engine(functions, settings, runtime, self._new_engine)
+            engine = library_engine(functions, settings, runtime, self._new_engine, on_unavailable)
             # If the default is Cypher 5, a query that names no version may use both versions.
             engine.default_version = "" if language == 5 else str(language)
             engine.memgraph = settings.is_memgraph(dialect)
             return engine
 
         self.user_code = frozenset(map(str.lower, functions))  # the registered names
+        self._failed_at = failed_at
+        self._health = (
+            function_health.FunctionHealth(functions, are_allowed=settings.user_functions)
+            if functions
+            else None
+        )
         self._engine_for = engine_for
         self.unbound = StatementContext.unbound(
             self.engine(SYSTEM), runtime, settings.bytes_max, settings.disk_bytes_max
@@ -85,6 +101,10 @@ class Binder:
         self._queries: dict[Shape, str] = {}
         self._contexts: dict[tuple[Any, ...], StatementContext] = {}
         self.guard.version += 1
+
+    def function_notes(self) -> list[str]:
+        """Describe the registered functions that this server cannot run."""
+        return self._health.notes(self._runtime.clock(), self._failed_at) if self._health else []
 
     def engine(self, record: DatabaseRecord) -> Engine:
         """The engine for a database's language and dialect. Databases share engines and plans."""

@@ -21,7 +21,12 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.sleep import SLEEP
 from rayft.actors.database.execution.statement_context import StatementContext
-from rayft.actors.database.execution.user_code import READER, Registration, read_registration
+from rayft.actors.database.execution.user_code import (
+    READER,
+    FunctionUnavailable,
+    Registration,
+    read_registration,
+)
 from rayft.actors.database.execution.user_queries import UserCursor, UserQueries
 from rayft.actors.database.execution.watchdog import Watchdog
 from rayft.graph.cypher.functions.definition import Function, Functions
@@ -95,8 +100,12 @@ def library_engine(
     settings: QuerySettings,
     runtime: Runtime,
     new_engine: NewEngine = Engine,
+    on_unavailable: Callable[[str], None] = lambda name: None,
 ) -> Engine:
-    """Build an engine with the registered functions and procedures."""
+    """Build an engine with the registered functions and procedures.
+
+    ``on_unavailable`` gets the name of a function that a call could not load.
+    """
     functions: dict[str, Function] = {}
     procedures = {"dbms.components": components(settings.edition), SLEEP.name: SLEEP}
     writing: dict[str, Procedure] = {}
@@ -106,8 +115,12 @@ def library_engine(
         return UserQueries(context, root, budget, execution)
 
     for record in registrations.values():
-        registration = read_registration(record)
-        name, code = registration.name, _Code(registration, settings.user_functions)
+        try:
+            registration = read_registration(record)
+        except ValueError:  # a default value may name a time zone that is not installed here
+            continue
+        name = registration.name
+        code = _Code(registration, settings.user_functions, on_unavailable)
         if not registration.procedure:
             functions[name.lower()] = _function(registration, code, new_queries)
             continue
@@ -123,7 +136,8 @@ def library_engine(
 
 
 def _function(registration: Registration, code: _Code, new_queries: _NewQueries) -> Function:
-    name, names = registration.name, [name for name, _ in registration.inputs]
+    name = registration.name
+    names = [name for name, _ in registration.inputs]
     most = None if registration.more_inputs else len(names)
     required = len(names) - len(registration.defaults)
     has_graph = names[:1] == [READER]
@@ -136,10 +150,10 @@ def _function(registration: Registration, code: _Code, new_queries: _NewQueries)
             queries = new_queries(cast(Root, context.root), cast(Budget, context.budget), None)
             try:
                 with_graph = partial(function, GraphReader(queries), *arguments)
-                return _guarded(name, context.deadline_check, with_graph)
+                return code.run(context.deadline_check, with_graph)
             finally:
                 queries.settle()
-        return _guarded(name, context.deadline_check, lambda: function(*arguments))
+        return code.run(context.deadline_check, lambda: function(*arguments))
 
     shown = names[registration.reads :]
     described = describe_function(name, shown, len(registration.defaults), registration.description)
@@ -155,8 +169,8 @@ def _procedure(registration: Registration, code: _Code, new_queries: _NewQueries
         queries = new_queries(cast(Root, call.root), call.budget, execution)
         first = (GraphReader(queries),) if registration.reads else ()
         function, check = code.function, call.budget.check
-        rows = _guarded(name, check, lambda: iter(function(*first, *arguments) or ()))
-        while (row := _guarded(name, check, lambda: next(rows, _END))) is not _END:
+        rows = code.run(check, lambda: iter(function(*first, *arguments) or ()))
+        while (row := code.run(check, lambda: next(rows, _END))) is not _END:
             yield _row(name, row, tuple(column for column, _ in outputs))
         queries.settle()
 
@@ -189,7 +203,10 @@ def _row(name: str, row: Any, columns: tuple[str, ...]) -> tuple[Any, ...]:
 class _Code:
     """A user's registered function, which is unpickled at its first call."""
 
-    def __init__(self, registration: Registration, allowed: bool) -> None:
+    def __init__(
+        self, registration: Registration, allowed: bool, on_unavailable: Callable[[str], None]
+    ) -> None:
+        self._on_unavailable = on_unavailable
         self._registration = registration
         self._allowed = allowed
         self._lock = threading.Lock()
@@ -197,24 +214,29 @@ class _Code:
 
     @property
     def function(self) -> Callable[..., Any]:
-        """Load the function once. Raises ``GraphError`` if that is not allowed here, or fails."""
+        """Load the function once. Raises ``FunctionUnavailable`` if that is forbidden, or fails."""
         with self._lock:
             if self._function is None:
                 if not self._allowed:
-                    raise GraphError(FORBIDDEN, code="Neo.ClientError.Security.Forbidden")
-                self._function = self._registration.load()
+                    raise FunctionUnavailable(FORBIDDEN, code="Neo.ClientError.Security.Forbidden")
+                try:
+                    self._function = self._registration.load()
+                except FunctionUnavailable:
+                    self._on_unavailable(self._registration.name)
+                    raise
             return self._function
 
-
-def _guarded(name: str, check: Callable[[], None], call: Callable[[], Any]) -> Any:
-    """Run a user's code under the watchdog, and report what it raises as a ``GraphError``."""
-    try:
-        return _WATCHDOG.run(check, call)
-    except GraphError:
-        raise
-    except BaseException as error:  # SystemExit or CancelledError would end the server's thread
-        last = traceback.extract_tb(error.__traceback__)[-1]
-        raise GraphError(
-            f"`{name}` failed: {error_text(error)} (line {last.lineno} of {last.name})",
-            code=CALL_FAILED,
-        ) from error
+    def run(self, check: Callable[[], None], call: Callable[[], Any]) -> Any:
+        """Run a user's code under the watchdog, and report what it raises as a ``GraphError``."""
+        try:
+            return _WATCHDOG.run(check, call)
+        except GraphError:
+            raise
+        except BaseException as error:  # SystemExit or CancelledError would end the server's thread
+            name = self._registration.name
+            last = traceback.extract_tb(error.__traceback__)[-1]
+            text = f"`{name}` failed: {error_text(error)} (line {last.lineno} of {last.name})"
+            if isinstance(error, ImportError):
+                self._on_unavailable(name)
+                raise FunctionUnavailable(text, code=CALL_FAILED) from error
+            raise GraphError(text, code=CALL_FAILED) from error

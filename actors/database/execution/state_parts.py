@@ -175,6 +175,8 @@ def _why_waiting(state: DatabaseState, trigger: Trigger) -> str:
         return f"{effect}, because its owner is suspended or does not exist ({remedy})"
     if is_stalled(Cause.NO_USER):
         return f"{waits}, because its owner lacks a privilege"
+    if is_stalled(Cause.NO_FUNCTION):
+        return f"{waits} for a function that the leader cannot run (SHOW TRIGGERS has the error)"
     if is_stalled(Cause.NO_ROOM):
         return f"{waits} for room in memory, on disks or in the database's memoryLimit"
     if count and state.record.read_only and not state.root.changes.following:

@@ -6,11 +6,15 @@ unchanged in the replicated state. Unpickled code can do whatever the server's p
 unpickled only on servers started with ``--allow_user_functions``, and only when a query first calls
 it. Functions are registered through the Python handle, never through Bolt.
 
+Bytecode differs between minor versions of Python. So the leader puts the registrations from other
+versions inside that of its own (``joined_registration``), and each server picks the one that fits.
+
 A generator function becomes a procedure, any other a scalar function.
 """
 
 from __future__ import annotations
 
+import hashlib
 import inspect
 import platform
 import re
@@ -22,13 +26,23 @@ import cloudpickle
 
 from rayft._dataclasses import dataclass
 from rayft.actors.platform import pickled_names
+from rayft.bolt.errors import BoltError
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.graph.authorization.rights import Right
 from rayft.graph.errors import GraphError
 
-__all__ = ["READER", "Registration", "check_name", "make_registration", "read_registration"]
+__all__ = [
+    "PYTHON",
+    "READER",
+    "FunctionUnavailable",
+    "Registration",
+    "check_name",
+    "joined_registration",
+    "make_registration",
+    "read_registration",
+]
 
 # A function or procedure whose first parameter has this name gets a ``GraphReader``.
 READER = "graph"
@@ -38,9 +52,13 @@ _KINDS = {bool: "boolean", int: "integer", float: "float", str: "string", dict: 
 _PACKER = Packer()
 # Registered code runs only on servers with the same Python minor version, because bytecode differs
 # between versions.
-_PYTHON = ".".join(platform.python_version_tuple()[:2])
+PYTHON = ".".join(platform.python_version_tuple()[:2])
 
 Fields = tuple[tuple[str, str], ...]
+
+
+class FunctionUnavailable(GraphError):
+    """This server cannot run a function until an operator has registered or installed something."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,18 +77,25 @@ class Registration:
     code: bytes
     right: Right  # the right required to call it
     writes: bool = False  # a procedure's queries may write; releases up to 0.6.0 ignore this
+    is_outdated: bool = False  # another source text has since been registered from another Python
+
+    @property
+    def interface(self) -> tuple[object, ...]:
+        """What must be the same on all servers: how the function is called, and by whom."""
+        arguments = len(self.inputs), len(self.defaults), self.more_inputs
+        return self.procedure, arguments, self.outputs, self.right, self.writes
 
     def load(self) -> Callable[..., Any]:
-        """Unpickle the function. Raises ``GraphError`` if that is not possible on this server."""
-        if self.python != _PYTHON:
-            raise GraphError(
+        """Unpickle the function. Raises ``FunctionUnavailable`` if this server cannot."""
+        if self.python != PYTHON:
+            raise FunctionUnavailable(
                 f"`{self.name}` was registered from Python {self.python} and this server runs "
-                f"{_PYTHON}: register it again from a program that runs {_PYTHON}."
+                f"{PYTHON}: register it again from a program that runs {PYTHON}."
             )
         try:
             function: Callable[..., Any] = pickled_names.loads(self.code)
         except BaseException as error:  # most often a module that is not installed here
-            raise GraphError(
+            raise FunctionUnavailable(
                 f"`{self.name}` cannot be loaded on this server: {type(error).__name__}: {error}"
             ) from error
         return function
@@ -112,7 +137,8 @@ def make_registration(
         "reads": reads,
         "writes": procedure and reads and right == Right.WRITE.value,
         "description": (inspect.getdoc(function) or "").partition("\n")[0],
-        "python": _PYTHON,
+        "python": PYTHON,
+        "source": _source_digest(function),
     }
     if right == Right.READ.value:
         record["code"] = _code(function)
@@ -177,29 +203,68 @@ def _code(function: Callable[..., Any]) -> bytes:
     return code
 
 
-def read_registration(record: bytes) -> Registration:
-    """Decode a registration. Raises ``ValueError`` if it is malformed."""
-    value, _ = unpack(record, 0, RESULTS)
+def _source_digest(function: Callable[..., Any]) -> str:
+    """A digest of a function's source text; empty if that is not available."""
     try:
-        body = dict(value).get("restricted") or {"right": Right.READ.value, "code": value["code"]}
-        return Registration(
-            check_name(value["name"]),
-            bool(value["procedure"]),
-            _fields(value["inputs"]),
-            bool(value["more"]),
-            tuple(value["defaults"]),
-            _fields(value["outputs"]),
-            bool(value["reads"]),
-            str(value["description"]),
-            str(value["python"]),
-            bytes(body["code"]),
-            Right(body["right"]),
-            bool(value.get("writes")),
-        )
-    except (KeyError, TypeError) as error:
+        return hashlib.sha256(inspect.getsource(function).strip().encode()).hexdigest()[:16]
+    except Exception:  # it has no file, or the file has changed
+        return ""
+
+
+def read_registration(record: bytes) -> Registration:
+    """Decode a registration, for this version of Python if it has code for that.
+
+    Raises ``ValueError`` if it is malformed.
+    """
+    try:
+        outer = _unpacked(record)
+        value = outer.get("others", {}).get(PYTHON, outer)
+        return _registration(value, outer.get("newest_source", ""))
+    except (KeyError, TypeError, AttributeError, BoltError) as error:
         raise ValueError(
             f"the registration of a user-defined function is damaged: {error!r}"
         ) from error
+
+
+def joined_registration(stored: bytes, new: bytes) -> bytes:
+    """Add to a new registration the stored code for other Pythons, if it has the same interface."""
+    try:
+        if read_registration(stored).interface != read_registration(new).interface:
+            return new
+    except ValueError:
+        return new
+    outer = _unpacked(stored)
+    outer.pop("newest_source", None)
+    newest = _unpacked(new)
+    by_python = outer.pop("others", {}) | {outer["python"]: outer, newest["python"]: newest}
+    # A group that still runs release 0.9.0 reads only the outer one.
+    outer = by_python.pop(PYTHON if PYTHON in by_python else newest["python"])
+    if not by_python:
+        return new
+    return _PACKER.pack({**outer, "others": by_python, "newest_source": newest.get("source", "")})
+
+
+def _unpacked(record: bytes) -> dict[str, Any]:
+    return dict(unpack(record, 0, RESULTS)[0])
+
+
+def _registration(value: Mapping[str, Any], newest_source: str) -> Registration:
+    body = value.get("restricted") or {"right": Right.READ.value, "code": value["code"]}
+    return Registration(
+        str(value["name"]),  # not checked, since each Python knows other letters
+        bool(value["procedure"]),
+        _fields(value["inputs"]),
+        bool(value["more"]),
+        tuple(value["defaults"]),
+        _fields(value["outputs"]),
+        bool(value["reads"]),
+        str(value["description"]),
+        str(value["python"]),
+        bytes(body["code"]),
+        Right(body["right"]),
+        bool(value.get("writes")),
+        bool(newest_source) and value.get("source", "") not in ("", newest_source),
+    )
 
 
 def _fields(value: Any) -> Fields:

@@ -38,6 +38,7 @@ from rayft.actors.base.errors import (
     ServerRemoved,
 )
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
+from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.execution.algorithms import engine_with_tasks
@@ -345,11 +346,18 @@ class ServerProcess:
         if not objection:
             if self._transport.meet(newcomer):
                 place = ServerLocation(newcomer.address, directory)
-                peers, peer_format, version = newcomer.peers, newcomer.format, newcomer.version
-                kind, zone = newcomer.witness, newcomer.zone
-                self._mailbox.post(
-                    PeerMet(server_id, incarnation, place, peers, peer_format, version, kind, zone)
+                met = PeerMet(
+                    server_id,
+                    incarnation,
+                    place,
+                    newcomer.peers,
+                    newcomer.format,
+                    newcomer.version,
+                    newcomer.witness,
+                    newcomer.zone,
+                    newcomer.installation,
                 )
+                self._mailbox.post(met)
         elif sender.is_stranger(server_id, directory):
             self._refuse(newcomer, LOST, lost_directory_text(server_id))
         elif newcomer.cluster_id not in ("", sender.cluster_id):
@@ -403,6 +411,7 @@ class ServerProcess:
             "pulse": self._pulse.path,
             "group": self._settings.group,
             "zone": self._settings.zone,
+            "installation": installation(),
         }
 
     def watch(self) -> dict[str, str] | None:

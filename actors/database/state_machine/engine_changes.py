@@ -3,7 +3,7 @@
 Each change has its own log entry (``FunctionChanged``, ``LanguageChanged``), so all servers rebuild
 their engines at the same index. Snapshots carry the changes to new servers. Before the leader
 proposes a function, it checks that the name is not built in, that the size is within the limit, and
-that the function loads.
+that the function loads. So code for another Python can only join code for the leader's.
 """
 
 from __future__ import annotations
@@ -11,11 +11,16 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
+from rayft.actors.database.execution import user_code
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.engine_factory import FORBIDDEN
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.execution.user_code import read_registration
+from rayft.actors.database.execution.user_code import (
+    check_name,
+    joined_registration,
+    read_registration,
+)
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import transaction_id
@@ -42,11 +47,24 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
     if not settings.user_functions:
         raise GraphError(f"{FORBIDDEN} Nothing was done.", code=codes.FORBIDDEN)
     try:
-        _check(request.name, request.registration, replica)
+        registration = _with_stored_code(request.name, request.registration, replica)
+        _check(request.name, registration, replica)
     except ValueError as error:
         raise GraphError(str(error)) from error
-    change = FunctionChanged(request.name, request.registration, identity)
+    change = FunctionChanged(request.name, registration, identity)
     return log_commands.encode(change)
+
+
+def _with_stored_code(name: str, registration: bytes, replica: Replica) -> bytes:
+    """The record to store, which keeps the function's code for other versions of Python."""
+    if not registration or name not in replica.functions:
+        return registration
+    if read_registration(registration).python != user_code.PYTHON:
+        what = "A function's code for a second version of Python"
+        formats.require(formats.CODE_FOR_EACH_PYTHON, replica.format, what)
+    elif replica.format < formats.CODE_FOR_EACH_PYTHON:
+        return registration
+    return joined_registration(replica.functions[name], registration)
 
 
 def _check(name: str, registration: bytes, replica: Replica) -> None:
@@ -58,6 +76,7 @@ def _check(name: str, registration: bytes, replica: Replica) -> None:
             )
         return
     found = read_registration(registration)
+    check_name(found.name)
     if name in built_in.BUILT_IN if found.procedure else name.lower() in RESERVED_NAMES:
         raise GraphError(
             f"`{name}` is built in: choose another name.", code=codes.STATEMENT_ARGUMENT_ERROR

@@ -143,7 +143,7 @@ class StateMachine:
     def report_findings(self, about_indexes: list[str]) -> None:
         """Have SHOW SERVERS show what needs attention here, but leaves the server fit to serve."""
         before = self._findings
-        self._findings = about_indexes
+        self._findings = about_indexes + self.executor.binder.function_notes()
         is_follower = self.replica.soft_state.leader != self.host.server_id
         # A leader of release 0.9.0 would show this report in place of the damage.
         if (before or self._findings) and is_follower and not self.damage:

@@ -34,6 +34,7 @@ from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.projections import caller_of
 from rayft.actors.database.execution.state_parts import pending_bytes
 from rayft.actors.database.execution.statement_context import StatementContext
+from rayft.actors.database.execution.user_code import FunctionUnavailable
 from rayft.actors.database.rpc.requests import Begin, Request
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.bolt import status as codes
@@ -41,6 +42,7 @@ from rayft.graph.authorization.restricted.view import restricted, stored_root
 from rayft.graph.cypher.runtime.budget import TIMED_OUT, Budget, StatementCaller
 from rayft.graph.errors import (
     CorruptionError,
+    CypherError,
     ErrorText,
     GraphError,
     LimitError,
@@ -68,6 +70,8 @@ _VALIDATIONS: Final = (
     "Failed to invoke procedure `apoc.util.validate`",
     "Failed to invoke function `apoc.util.validatePredicate`",
 )
+# The causes for which a run stays in its backlog.
+_WAITING: Final = (Cause.NO_USER, Cause.NO_ROOM, Cause.NO_FUNCTION)
 _ERROR_CHARS_MAX: Final = 1_000
 _NOT_FOR_OWNER: Final = (
     "This trigger run was queued while the trigger's owner was absent, so it may contain data "
@@ -248,7 +252,8 @@ class Firer:
     def _enqueue(self, context: RequestContext, fired: _Fired, root: Root) -> Enqueue | Fail:
         """Build the change that queues a run of an AFTER COMMIT trigger in its backlog.
 
-        If the backlog is full and waits for a missing user, the run is discarded as failed.
+        If the backlog is full and waits for a user or a function that does not exist, the run is
+        discarded as failed.
         """
         trigger, database = fired.trigger, context.database
         firing, backlog = self._firing(context, fired), trigger.backlog
@@ -258,7 +263,7 @@ class Firer:
         )
         share = database.record.memory_bytes_max // limits.AWAITED_BACKLOG_PARTS
         is_large = share and pending_bytes(database.record, root) + len(firing.events) > share
-        if (is_full or is_large) and (obstacle := self.users.obstacle(database, trigger)):
+        if (is_full or is_large) and (obstacle := self._obstacle(database, trigger)):
             reason = f"Its backlog is full, so a run was discarded. {obstacle.message}"
             return Fail(trigger.name, _noted(obstacle.code, reason))
         if is_full:
@@ -272,6 +277,15 @@ class Firer:
                 code=codes.DATABASE_UNAVAILABLE,
             )
         return Enqueue(trigger.name, firing)
+
+    def _obstacle(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:
+        """The reason why a trigger's next run must wait for a user or a function to be created."""
+        try:
+            self._executor.binder.engine(database.record).prepare(body_of(trigger.definition).text)
+        except CypherError as error:
+            # The statement was valid once. But a restore, for example, brings no functions.
+            return FunctionUnavailable(error.message, code=error.code)
+        return self.users.obstacle(database, trigger)
 
     def _firing(self, context: RequestContext, fired: _Fired) -> Firing:
         definition = fired.trigger.definition
@@ -311,7 +325,7 @@ class Firer:
             return WriteSet()
         definition, firing = trigger.definition, trigger.backlog.first
         dequeue = WriteSet(triggers=(Dequeue(trigger.name, trigger.dequeued),))
-        if (obstacle := self.users.obstacle(context.database, trigger)) is not None:
+        if (obstacle := self._obstacle(context.database, trigger)) is not None:
             raise self._failure(context, trigger, obstacle, may_pass=True)
         with self._failing(context, trigger):
             who = firing.invoker if definition.as_invoker else definition.owner
@@ -420,7 +434,9 @@ class Firer:
         passes = may_pass and not isinstance(error, LimitError)
         record = WriteSet(triggers=(Fail(trigger.name, _noted(error.code, reason)),))
         stall = Cause.TOO_LONG if error.code == TIMED_OUT else None
-        if context.trigger and passes:
+        if context.trigger and isinstance(error, FunctionUnavailable):
+            stall = Cause.NO_FUNCTION
+        elif context.trigger and passes:
             stall = Cause.NO_USER if error.code == codes.FORBIDDEN else Cause.NO_ROOM
         elif context.trigger:
             record.triggers += (Dequeue(trigger.name, trigger.dequeued),)
@@ -444,10 +460,10 @@ class Firer:
         fail = failed.record.triggers[0]
         trigger = newest.triggers.by_name.get(fail.name)
         assert isinstance(fail, Fail), "``_failure`` has made it"
-        if trigger is not None and failed.stall in (Cause.NO_USER, Cause.NO_ROOM):
-            other = Cause.NO_ROOM if failed.stall is Cause.NO_USER else Cause.NO_USER
-            database.stalls.note(other, fail.name, -1)
-            database.stalls.note(failed.stall, fail.name, trigger.dequeued)
+        if trigger is not None and failed.stall in _WAITING:
+            for cause in _WAITING:
+                mark = trigger.dequeued if cause is failed.stall else -1
+                database.stalls.note(cause, fail.name, mark)
             if trigger.last_error == fail.error:
                 return False
         elif failed.stall is not None:
