@@ -48,12 +48,14 @@ def verdict(statement, current, release, seconds_max, *, timed) -> Verdict:
     patience = max(seconds_max, (SLOWDOWN_MAX + 1) * before.seconds)
     if now.status == "stopped" and patience > seconds_max:
         now = current.run(statement, patience)
-    outcomes = [now]
+    pairs = [(before, now)]
     if now.seconds < _SECONDS_MIN or not timed:
-        outcomes.append(current.run(statement, patience, generated=True))
-    for outcome in outcomes:
-        if word := _difference(before, outcome):
-            return Verdict(word, f"{outcome.detail}\n    before: {before.detail}", outcome.detail)
+        generated = current.run(statement, patience, generated=True)
+        if _difference(before, generated):  # the release's two execution paths may differ, too
+            pairs.append((release.run(statement, patience, generated=True), generated))
+    for expected, outcome in pairs:
+        if word := _difference(expected, outcome):
+            return Verdict(word, f"{outcome.detail}\n    before: {expected.detail}", outcome.detail)
     if before.status != "answered":
         return Verdict("fails as before")
     old = before.seconds
