@@ -56,7 +56,7 @@ def verdict(statement, current, release, seconds_max, *, timed) -> Verdict:
     for expected, outcome in pairs:
         if word := _difference(expected, outcome):
             return Verdict(word, f"{outcome.detail}\n    before: {expected.detail}", outcome.detail)
-    if before.status != "answered":
+    if now.status == "failed":
         return Verdict("fails as before")
     old = before.seconds
     new = now.seconds
@@ -73,7 +73,7 @@ def verdict(statement, current, release, seconds_max, *, timed) -> Verdict:
 def _difference(before, now) -> str:
     if now.status == "crashed":
         return "CRASHES"
-    if now.status == "stopped" and before.status == "answered":
+    if now.status == "stopped":
         return ""  # the times decide
     if (now.status, now.detail) == (before.status, before.detail):
         return ""

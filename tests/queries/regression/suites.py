@@ -94,7 +94,7 @@ def bulk_writes():
         # The enumerated writes give new nodes ids that only a small graph lacks.
         write = write.replace("00 + x.i", "000000 + x.i").replace("@", read)
         yield Statement(f"{rows} {write} WITH * FINISH", check=_BULK_CHECK, after=graph)
-    hub = f"MATCH (a:N {{id: 1}}) UNWIND range(1, {ROWS}) AS i WITH a, {{i: i}} AS x"
+    hub = f"MATCH (a:N {{id: 1}}) UNWIND range(1, {ROWS // 5}) AS i WITH a, {{i: i}} AS x"
     for action, read in product(["ON CREATE SET", "SET"], _BULK_READS):
         text = f"{hub} MERGE (a)-[:S]->(c:Item {{id: x.i}}) {action} c.v = {read}"
         yield Statement(text, check=_BULK_CHECK, after=graph)

@@ -60,6 +60,7 @@ def test_an_outcome_shows_the_stored_graph_and_leaves_it_unchanged(current):
         (STOPPED, FAILED, "FAILS"),
         (STOPPED, ANSWERED, "too long for the release"),
         (CRASHED, CRASHED, "CRASHES"),
+        (FAILED, STOPPED, "SLOWER"),
         (FAILED, FAILED, "fails as before"),
         (FAILED, Outcome("failed", "TypeError", 0), "OTHER-ERROR"),
         (FAILED, ANSWERED, "NO-LONGER-FAILS"),

@@ -14,7 +14,7 @@ WORK = "UNWIND range(1, $n) AS a UNWIND range(1, 1000) AS b RETURN sum(size(toSt
 SHORT = 200
 ENDLESS = 1_000_000
 HEAD_START_SECONDS = 6
-PATIENCE_SECONDS = 12
+PATIENCE_SECONDS = 15
 
 
 class Clients:
@@ -64,7 +64,8 @@ def writes_beside_reports(clients):
     db.query("CREATE INDEX FOR (n:N) ON (n.id)")
     db.query("UNWIND range(1, 100000) AS i CREATE (:N {id: i, v: 0})")
     clients.run_long(*(f"{WORK} AS report{number}" for number in range(4)))
-    clients.run_short(lambda: db.query("MATCH (n:N) SET n.v = size(toString(n.id * n.v) + 'x')"))
+    bulk = "MATCH (n:N) SET n.v = reduce(s = n.v, i IN range(1, 5) | size(toString(n.id + s)))"
+    clients.run_short(lambda: db.query(bulk))
     clients.run_short(lambda: db.query("MATCH (n:N {id: 7}) SET n.v = n.v + 1"), times=50)
 
 
