@@ -1,0 +1,111 @@
+"""The command line of ``rayft mcp``."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+
+import click
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.cli.command_client import Failed, ServerAddress, credentials, database_option
+from rayft.actors.cli.mcp.answers import BYTES_MIN, AnswerLimits
+from rayft.actors.cli.mcp.tools import AgentTools
+from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.launch.in_process.sharing import check_readable
+from rayft.actors.tools.client import connecting
+from rayft.actors.tools.client.handle import Database
+
+__all__ = ["mcp"]
+
+
+def mcp(arguments: Sequence[str]) -> int:
+    """Run ``rayft mcp``, and return the exit status."""
+    return run_subcommand(_mcp, "rayft mcp", arguments)
+
+
+@click.command()
+@click.argument(
+    "target",
+    metavar="[DIRECTORY | URI]",
+    type=ServerAddress(routed=True, opens=True),
+    required=False,
+)
+@database_option
+@click.option(
+    "--branch",
+    metavar="NAME",
+    help="Let the agent write to this branch, which is created if it is missing. The agent can "
+    "neither merge nor leave it.",
+)
+@click.option("--write", is_flag=True, help="Let the agent write to the database itself.")
+@click.option(
+    "--max_rows",
+    "--max-rows",
+    metavar="COUNT",
+    type=click.IntRange(1, 1_000_000),
+    default=100,
+    show_default=True,
+    help="Most rows in one answer.",
+)
+@click.option(
+    "--max_bytes",
+    "--max-bytes",
+    metavar="COUNT",
+    type=click.IntRange(BYTES_MIN),
+    default=20_000,
+    show_default=True,
+    help="Most bytes in one answer.",
+)
+@click.option(
+    "--timeout",
+    metavar="SECONDS",
+    type=click.FloatRange(0.001, 86_400),
+    default=30,
+    show_default=True,
+    help="Time limit of one query.",
+)
+def _mcp(
+    target: str | None,
+    address: str,
+    database: str | None,
+    branch: str | None,
+    write: bool,
+    max_rows: int,
+    max_bytes: int,
+    timeout: float,
+) -> None:
+    """Serve a database to an agent, by the Model Context Protocol on standard input and output.
+
+    The agent gets the tools schema, query and search. It can only read, unless you give --branch
+    or --write. A directory, such as ./graph, is shared as by rayft.open(background=True).
+    """
+    if write and branch is not None:
+        raise click.UsageError("give --branch or --write, not both")
+    try:
+        from rayft.actors.cli.mcp.server import mcp_server
+    except ImportError as error:
+        raise Failed(
+            f"This needs the package mcp, which cannot be imported ({error}). It is optional (the "
+            "extra rayft[mcp]). Install it: pip install 'mcp>=2.4.1,<3'"
+        ) from None
+    writes = write or branch is not None
+    try:
+        with _handle(target or address, database, writes=writes) as db:
+            tools = AgentTools(db, branch, AnswerLimits(max_rows, max_bytes), timeout)
+            tools.db.query("RETURN 1", read=True)  # a wrong database is reported at the start
+            mcp_server(tools, writes=writes).run()
+    except RayftError as error:
+        raise Failed(str(error)) from None
+
+
+def _handle(address: str, database: str | None, *, writes: bool) -> Database:
+    if not address.startswith("/"):
+        return connecting.connect(address, auth=credentials(), database=database)
+    check_readable(root := Path(address))
+    if not (writes or any(root.glob("server_*"))):
+        raise Failed(f"{root} holds no database. Nothing was done.")
+    if writes or os.access(root, os.W_OK):
+        return connecting.open(root, database=database, background=True)
+    return connecting.open(root, database=database, read_only=True)

@@ -1,0 +1,125 @@
+"""What an agent can do with one database or branch.
+
+A statement can reach another database only by a USE clause, and can merge a branch or administer
+the cluster only as a command. Both are refused, by the functions with which a gateway finds them.
+Reads are sent in read access mode, so the database refuses whatever would write.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.cli.mcp.answers import AnswerLimits
+from rayft.actors.database.statements.classification import Invalid, classify, use_clauses
+from rayft.actors.tools.client.display.summaries import note_line, plan_text
+from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.client.handle import Database
+from rayft.actors.tools.client.handle_result import Record
+from rayft.bolt import status as codes
+
+__all__ = ["AgentTools"]
+
+_CONFINED: Final = (
+    "These tools run queries in one database, each in its own transaction. They take no USE, and "
+    "no commands about branches, databases, users, servers or transactions. Nothing was done. Ask "
+    "a person for that."
+)
+_INDEXES: Final = "SHOW FULLTEXT INDEXES YIELD name, entityType"
+_SEARCH: Final = """
+CALL () {
+  UNWIND $NODE AS index
+  CALL db.index.fulltext.queryNodes(index, $words, {limit: $limit}) YIELD node, score
+  RETURN node AS hit, score
+  UNION ALL
+  UNWIND $RELATIONSHIP AS index
+  CALL db.index.fulltext.queryRelationships(index, $words, {limit: $limit})
+  YIELD relationship, score
+  RETURN relationship AS hit, score
+}
+RETURN hit, round(max(score), 3) AS score ORDER BY score DESC LIMIT $limit
+"""
+_SCAN: Final = """
+MATCH (hit)
+WITH hit, [key IN keys(hit) WHERE hit[key] IS :: STRING NOT NULL | toLower(hit[key])] AS texts
+WITH hit, size([word IN $words WHERE any(text IN texts WHERE text CONTAINS toLower(word))]) AS score
+WHERE score > 0
+RETURN hit, score ORDER BY score DESC LIMIT $limit
+"""
+_SCANNED: Final = "There is no full-text index, so the texts of all nodes were scanned."
+
+
+class AgentTools:
+    """The tools of one session, in ``branch`` of ``db`` if that is given. Threads may share them.
+
+    The methods raise ``RayftError``.
+    """
+
+    def __init__(
+        self, db: Database, branch: str | None, limits: AnswerLimits, timeout: float
+    ) -> None:
+        self._parent = db
+        self._branch = branch
+        self.limits = limits
+        self.timeout = timeout
+        self.db = db if branch is None else self._open_branch(branch)
+
+    def _open_branch(self, name: str) -> Database:
+        try:
+            return self._parent.branch(name, expires_in=None)
+        except QueryError as error:
+            if error.code != codes.EXISTING_DATABASE:
+                raise
+        return self._parent.open_branch(name)
+
+    def answer(self, tool: Callable[[], str]) -> str:
+        """Call a tool, and bound its answer. A branch that a person has dropped is made anew."""
+        try:
+            return self.limits.bounded(tool())
+        except QueryError as error:
+            if self._branch is None or error.code != codes.DATABASE_NOT_FOUND:
+                raise
+        self.db = self._open_branch(self._branch)
+        raise RayftError(
+            "The branch was dropped, with any changes that were not merged. It now begins anew "
+            "from the database. Repeat the call if it still applies."
+        )
+
+    def schema(self) -> str:
+        return str(self.db.schema())
+
+    def query(self, text: str, parameters: Mapping[str, Any] | None, *, writes: bool) -> str:
+        command = classify(text)
+        if command is not None and isinstance(command.action, Invalid):
+            raise QueryError(command.action.error.code, command.action.error.message)
+        if command is not None or use_clauses(text) is not None:
+            raise RayftError(_CONFINED)
+        result = self.db.query(text, parameters, read=not writes, timeout=self.timeout)
+        lines = [self.limits.table(map(Record.json_data, result))]
+        if writes:
+            result.consume()
+            lines.append(f"Committed: {json.dumps(result.summary.get('stats', {}))}")
+        lines += map(note_line, result.summary.get("notifications", ()))
+        return "\n".join(filter(None, [*lines, plan_text(result.summary)]))
+
+    def search(self, text: str, limit: int) -> str:
+        if not (words := text.split()) or limit < 1:
+            raise RayftError("Give at least one word, and a limit of at least 1.")
+        limits = replace(self.limits, rows_max=min(limit, self.limits.rows_max))
+        read = partial(self.db.query, read=True, timeout=self.timeout, limit=limits.rows_max + 1)
+        indexes: dict[str, list[str]] = {"NODE": [], "RELATIONSHIP": []}
+        for name, entity in read(_INDEXES):
+            indexes[entity].append(name)
+        if not any(indexes.values()):
+            return f"{limits.table(read(_SCAN, words=words).json_data())}\n{_SCANNED}"
+        phrases = " ".join(map(_phrase, words))
+        return limits.table(read(_SEARCH, indexes, words=phrases).json_data())
+
+
+def _phrase(word: str) -> str:
+    """Quote a word, so that none of it is an operator of the full-text query language."""
+    return '"' + word.replace("\\", "\\\\").replace('"', '\\"') + '"'
