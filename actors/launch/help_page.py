@@ -15,6 +15,7 @@ COMMANDS = {
         "shell": "Run Cypher at a prompt, or from a file",
         "import": "Load files, or another database, into the graph",
         "export": "Write the graph, or the result of a query, to files",
+        "mcp": "Serve a database to an agent, by the Model Context Protocol",
         "backup": "Save databases, once or on a schedule",
         "restore": "Restore a backup, or a point in time",
         "follow": "Keep a standby cluster up to date",

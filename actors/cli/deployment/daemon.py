@@ -74,10 +74,13 @@ Options:
   All options of rayft itself: see rayft --help.
 """
 _STOP_HELP = """\
-Usage: rayft stop [--durability_directory DIRECTORY]
+Usage: rayft stop [--durability_directory DIRECTORY | DIRECTORY]
 
   Stop the server that "rayft start" started on this host. It does not
   start at boot any more.
+
+  With only a DIRECTORY, stop the server that rayft.open(background=True)
+  started for it. A program that still uses it starts a new one.
 """
 NAME = b"ray::rayft"  # the process name (at most 15 characters). ``ray stop`` matches its prefix
 ENDED = "the server's command has ended"
