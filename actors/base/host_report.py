@@ -1,0 +1,50 @@
+"""What a supervisor reports about its host, and which hosts are outside the common Ray cluster.
+
+The report maps names to texts. The host's servers show those of ``SHOWN_ITEMS`` that are not empty
+in SHOW STORAGE INFO, from where ``rayft status`` and rolling restarts read them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+__all__ = ["HostReports", "host_items", "host_reports", "hosts_apart"]
+
+SHOWN_ITEMS = (
+    "ray_cluster",  # the id of the host's Ray cluster
+    "ray_apart",  # why the host passed over the hosts with lower ids when it started
+    "ray_head_lost",  # why the head that the host has joined is of no use now
+    "host_problem",  # what is wrong with Ray's temporary directory
+)
+
+HostReports = Mapping[int, Mapping[str, str]]  # by server id
+
+
+def host_items(report: Mapping[str, str]) -> list[tuple[str, Any]]:
+    """The items of SHOW STORAGE INFO for a report."""
+    return [(item, report[item]) for item in SHOWN_ITEMS if report.get(item)]
+
+
+def host_reports(storage: Iterable[Sequence[Any]]) -> HostReports:
+    """Collect the reports from rows of SHOW STORAGE INFO, in the order of the servers' ids."""
+    reports: dict[int, dict[str, str]] = {}
+    for server_id, item, value in storage:
+        if item in SHOWN_ITEMS:
+            reports.setdefault(server_id, {})[item] = value
+    return dict(sorted(reports.items()))
+
+
+def hosts_apart(reports: HostReports) -> dict[int, str]:
+    """The reason for each host that is outside the Ray cluster of the first host with a head."""
+    reasons = {}
+    common = ""
+    for server_id, report in reports.items():
+        if "ray_head_lost" in report:
+            reasons[server_id] = report["ray_head_lost"]
+        elif not common:
+            common = report.get("ray_cluster", "")
+        elif report.get("ray_cluster", common) != common:
+            unlisted = "its coordination file leads to another head"
+            reasons[server_id] = f"as of its start, {report.get('ray_apart', unlisted)}"
+    return reasons
