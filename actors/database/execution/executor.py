@@ -560,7 +560,8 @@ class Executor:
         now_ms = int(self.runtime.time_of_day() * 1000)
         earliest_ms = self.wall_clock.earliest_ms(1000 * database.record.past_seconds)
         group = self.databases.directory.group
-        return RetentionWindow(database.record, past, now_ms, group, earliest_ms)
+        time_after = self.wall_clock.time_after
+        return RetentionWindow(database.record, past, now_ms, group, earliest_ms, time_after)
 
     def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
         self.guard.authorize(transaction.request, transaction.database.record, right, name)

@@ -50,6 +50,13 @@ class WallClock:
         offsets += [] if self._offset is None else [self._offset + SKEW_MS / 1000]
         return int(min([self._time_of_day(), *(now + offset for offset in offsets)]) * 1000)
 
+    def time_after(self, step_ms: int) -> int | None:
+        """The time by the accepted clock, if its last step had about this size; otherwise None."""
+        if self._offset is None or not self._former:
+            return None
+        is_same = abs(1000 * (self._offset - self._former[-1][0]) - step_ms) < SKEW_MS
+        return int((self._clock() + self._offset) * 1000) if is_same else None
+
     def _read(self) -> tuple[float, float]:
         """The time of day, and the seconds of the step that is not accepted yet, or 0."""
         wall = self._time_of_day()

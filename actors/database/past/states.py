@@ -12,6 +12,7 @@ from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.timeline import Reading, states_at
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.databases.positions import PastPosition, datetime_of, position_of
+from rayft.actors.database.past.expiry import Cutoff, cutoff_of
 from rayft.actors.database.past.journal import Mark, journal_in, records, write_sets_of
 from rayft.actors.database.past.past import Past
 from rayft.actors.database.storage.roots import StoredRoot, opened
@@ -87,6 +88,7 @@ class RetentionWindow(NamedTuple):
     now_ms: int
     group: int  # the group that holds the database
     earliest_ms: int  # ``now_ms`` without this server's recent steps of the clock forward
+    time_after: Callable[[int], int | None]  # see ``WallClock.time_after``
 
     @property
     def is_in_time_order(self) -> bool:
@@ -94,13 +96,16 @@ class RetentionWindow(NamedTuple):
         return self.past.is_in_time_order(self.now_ms)
 
     @property
-    def expired_ms(self) -> int:
-        """The time before which states have expired. After a step of the clock it is unknown."""
-        return self.earliest_ms - 1000 * self.record.past_seconds if self.is_in_time_order else 0
+    def cutoff(self) -> Cutoff:
+        """The time before which states have expired."""
+        retention_ms = 1000 * self.record.past_seconds
+        return cutoff_of(self.past, retention_ms, self.earliest_ms, self.time_after)
 
     @property
     def oldest_ms(self) -> int:
-        return max(self.past.oldest.time_ms, self.expired_ms)
+        cutoff = self.cutoff
+        oldest = self.past.oldest
+        return cutoff.readings_ms()[-1] if cutoff.is_after(oldest) else oldest.time_ms
 
     def resolved(self, moment: PastPosition) -> PastPosition:
         """The bookmark of the one state that a moment names. Raises ``GraphError``.
@@ -114,6 +119,8 @@ class RetentionWindow(NamedTuple):
                 yield reading
             yield Reading(reading.log_index, self.now_ms)
 
+        if moment.value < min(self.cutoff.readings_ms()):
+            raise self._too_old(moment)
         found = states_at(moment.value, read, _IDLE_MS_MAX)
         bookmarks = [past.bookmark(index, self.group) for index in found.indexes]
         if found.is_ambiguous:
@@ -153,7 +160,7 @@ class RetentionWindow(NamedTuple):
     def check_state(self, state: PastState, position: PastPosition) -> None:
         """Raise ``GraphError`` if a past state was discarded, or is beyond the retention time."""
         is_forgotten = state.past is not self.past or state.last_index < self.past.oldest.log_index
-        if is_forgotten or state.end.time_ms < self.expired_ms:
+        if is_forgotten or self.cutoff.is_after(state.end):
             raise self._too_old(position)
 
     def _future(self, moment: PastPosition) -> GraphError:
@@ -181,11 +188,11 @@ class RetentionWindow(NamedTuple):
 def listed_states(window: RetentionWindow) -> Iterator[tuple[Any, ...]]:
     """Yield a row of ``rayft.past.states`` for each state that can be read, the newest first."""
     bookmark = partial(window.past.bookmark, own_group=window.group)
-    expired_ms = window.expired_ms
+    cutoff = window.cutoff
     for mark, earlier in pairwise(chain(window.past.marks(), [None])):
         assert mark is not None, "only the last one is"
         row = datetime_of(mark.time_ms), bookmark(mark.log_index)
-        if earlier is None or mark.time_ms < expired_ms:
+        if earlier is None or cutoff.is_after(mark):
             yield *row, None, mark.nodes, mark.relationships, None, None
             return
         changes = mark.nodes - earlier.nodes, mark.relationships - earlier.relationships

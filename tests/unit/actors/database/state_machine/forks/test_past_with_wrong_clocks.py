@@ -117,6 +117,38 @@ def test_a_wrong_clock_deletes_no_past_and_keeps_none(bench: History, change, wr
     assert [code(bench.at(one)) for one in (first, second)] == ["PastUnavailable"] * 2
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("clocks", [[120], [2 * HOUR], [YEARS], [-2 * HOUR], [YEARS, 0]], ids=str)
+def test_states_expire_on_time_after_steps(bench: History, clocks: list[int]) -> None:
+    first = bench.put("a")
+    _, second = bench.put("b")
+    bench.now += 200
+    for wrong in clocks:
+        step(bench, wrong)
+    bench.put("c")
+    bench.now += HOUR - 210
+    assert [values(bench.at(one)) for one in first] == [["a"]] * 2
+    bench.now += 20
+    assert [code(bench.at(one)) for one in first] == ["PastUnavailable"] * 2
+    assert code(bench.change(c.ResetDatabase("one", first[1]))) == "PastUnavailable"
+    assert len(rows(bench.query("one", "CALL rayft.past.states()"))) == 2
+    assert values(bench.at(second)) == ["a", "b"]
+    bench.now += 200
+    assert code(bench.at(second)) == "PastUnavailable"
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("wrong", [0, YEARS])
+def test_a_step_brings_no_state_back_for_another_leader(bench: History, wrong: int) -> None:
+    _, first = bench.put("a")
+    _, second = bench.put("b")
+    bench.now += HOUR + 100
+    bench.put("c")
+    step(bench, YEARS)
+    hand_over(bench, wrong)
+    assert (code(bench.at(first)), values(bench.at(second))) == ("PastUnavailable", ["a", "b"])
+
+
 def test_a_past_expires_although_no_server_runs_for_long(bench: History) -> None:
     bench.put("a")
     bench.put("b")

@@ -1,0 +1,60 @@
+"""Decides which past states have expired, also after measured steps of the leader's clock.
+
+A step changes no state's age. So every time is first converted to the *last clock*, the one that
+the leader had after its last step, by adding the steps that came later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import accumulate, pairwise
+from typing import NamedTuple
+
+from rayft.actors.base.timeline import SKEW_MS, Reading
+from rayft.actors.database.past.journal import Mark
+from rayft.actors.database.past.past import Past
+
+__all__ = ["Cutoff", "cutoff_of"]
+
+
+class Cutoff(NamedTuple):
+    """The start of the retention time, by the last clock. The default lets nothing expire."""
+
+    time_ms: int = 0
+    steps: tuple[Reading, ...] = ()
+
+    def is_after(self, mark: Mark) -> bool:
+        """Whether the state that ended at ``mark`` has expired."""
+        return _by_last_clock(mark, self.steps) < self.time_ms
+
+    def readings_ms(self) -> list[int]:
+        """The cutoff by each clock since, the newest first. The last clock was in force then."""
+        times = [self.time_ms]
+        for step in reversed(self.steps):
+            if times[-1] >= step.time_ms:
+                break
+            times.append(times[-1] - step.step_ms)
+        return times
+
+
+def cutoff_of(
+    past: Past, retention_ms: int, earliest_ms: int, time_after: Callable[[int], int | None]
+) -> Cutoff:
+    """Compute the cutoff. The last two arguments are from this server's ``WallClock``."""
+    steps = past.clock_steps
+    for one, later in pairwise(past.periods):
+        if _by_last_clock(one.end, steps) > _by_last_clock(later.start, steps) + SKEW_MS:
+            return Cutoff()  # a setback that nobody has measured hides the ages
+    if not steps:
+        return Cutoff(earliest_ms - retention_ms)
+    now_ms = time_after(steps[-1].step_ms)
+    if now_ms is None:
+        # This server may have any of the clocks. Assume the one by which the least time has passed.
+        passed_ms = max(steps[-1].time_ms, _by_last_clock(past.latest, steps))
+        times = accumulate((step.step_ms for step in reversed(steps)), initial=earliest_ms)
+        now_ms = min((t for t in times if t >= passed_ms - SKEW_MS), default=steps[-1].time_ms)
+    return Cutoff(now_ms - retention_ms, steps)
+
+
+def _by_last_clock(mark: Mark, steps: tuple[Reading, ...]) -> int:
+    return mark.time_ms + sum(step.step_ms for step in steps if step.log_index >= mark.log_index)
