@@ -22,13 +22,13 @@ from typing import Any
 import click
 import neo4j
 from msgspec import structs
-from neo4j.exceptions import DriverError, Neo4jError
+from neo4j.exceptions import ClientError, DriverError, Neo4jError
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
 from rayft._dataclasses import dataclass
 from rayft.actors.base.bookmarks import bookmark_of
-from rayft.actors.cli.backup_jobs import BackupJobs, job_name
+from rayft.actors.cli.backup_jobs import BackupJobs, BackupStart, job_name
 from rayft.actors.cli.command_client import (
     CommandOutcomeUnknown,
     Failed,
@@ -255,9 +255,13 @@ def _backup(
     )
     if name:
         with jobs.single():
-            _into_file(location, name, partial(_rows, addresses, database, wanted), force=force)
+            jobs.start.is_refused = not force and location.exists(name)
+            rows = partial(_rows, addresses, database, wanted, jobs.start)
+            _into_file(location, name, rows, force=force)
         return
-    maker = _FolderBackups(addresses, database, wanted, self_contained, repeats=bool(every))
+    maker = _FolderBackups(
+        addresses, database, wanted, jobs.start, self_contained, repeats=bool(every)
+    )
     schedule = partial(
         BackupSchedule,
         location,
@@ -403,6 +407,7 @@ class _FolderBackups:
     addresses: list[str]
     database: str
     wanted: BackupRequest
+    start: BackupStart
     self_contained: bool
     repeats: bool
     archiver: ClusterArchiver | None = None
@@ -419,11 +424,11 @@ class _FolderBackups:
         wanted = structs.replace(self.wanted, job=job, rank=rank_of_new(location, name))
         known = None if shared is None else shared.known
         self.missing = {}
+        parts = _rows(
+            self.addresses, self.database, wanted, self.start, archived, known, self.missing
+        )
         try:
-            with _rows(self.addresses, self.database, wanted, archived, known, self.missing) as (
-                rows,
-                show,
-            ):
+            with parts as (rows, show):
                 head = (shared or location).receive(name, rows, show)
         except click.ClickException as error:
             if not self.repeats:
@@ -559,6 +564,7 @@ def _rows(
     addresses: Sequence[str],
     database: str,
     wanted: BackupRequest,
+    start: BackupStart,
     archived: Callable[[int], int] | None = None,
     known: bytes | None = None,
     missing: dict[int, str] | None = None,
@@ -591,8 +597,10 @@ def _rows(
                     reason = ErrorText.from_error(error).cause.rstrip(".")
                     raise GroupUnavailable(of_group(group, reason)) from error
                 if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
+                    start.is_refused = isinstance(error, ClientError)
                     raise
                 records = run(None)  # releases with a single database refuse a backup of ``system``
+            start.has_begun = True
             yield (record["part"] for record in records)
 
     with (

@@ -6,10 +6,12 @@ import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import field
 from datetime import timedelta
 from functools import partial
 from typing import Any
 
+from msgspec import structs
 from neo4j.exceptions import DriverError
 
 from rayft._dataclasses import dataclass
@@ -21,13 +23,21 @@ from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.remote_directory import system_of
 from rayft.actors.tools.job_reporter import JobReporter
 
-__all__ = ["BackupJobs", "job_name"]
+__all__ = ["BackupJobs", "BackupStart", "job_name"]
 
 
 def job_name(location: Location) -> str:
     """The default name of a job: its folder. Hosts' names are left out, since containers' vary."""
     text = location.describe()
     return text if "://" in text else os.path.abspath(text)
+
+
+@dataclass(slots=True)
+class BackupStart:
+    """How far a command has come. A mistake in its arguments must not raise an alarm."""
+
+    has_begun: bool = False  # a server has accepted a request
+    is_refused: bool = False  # the file's name is taken, or a server has rejected the request
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +51,7 @@ class BackupJobs:
     period: timedelta | None
     is_named: bool  # whether a flag says that this is a job
     warn: Callable[[str], None]
+    start: BackupStart = field(default_factory=BackupStart)
 
     @contextmanager
     def single(self) -> Iterator[None]:
@@ -53,7 +64,9 @@ class BackupJobs:
 
         def describe() -> JobReport | None:
             report = progress.report()
-            return None if is_attended and report.state is not JobState.DONE else report
+            if is_attended and report.state is not JobState.DONE:
+                return None
+            return self._screened(report)
 
         with self._reporter(FIRST_GROUP, describe), progress.noting_failure():
             yield
@@ -63,7 +76,8 @@ class BackupJobs:
     def schedule(self) -> Iterator[JobProgress]:
         """Report a command that makes backups within the ``with`` block, until it is stopped."""
         progress = JobProgress(self._first(JobState.IDLE, only_if_known=True))
-        with self._reporter(FIRST_GROUP, progress.report), progress.noting_failure():
+        reporter = self._reporter(FIRST_GROUP, lambda: self._screened(progress.report()))
+        with reporter, progress.noting_failure():
             yield progress
             progress.stop()
 
@@ -74,6 +88,19 @@ class BackupJobs:
         with self._reporter(group, progress.report), progress.noting_failure():
             yield progress
             progress.stop()
+
+    def _screened(self, report: JobReport) -> JobReport | None:
+        """Keep a command that has begun no backup from becoming a job by a mistake."""
+        if self.start.has_begun:
+            return report
+        is_declared = self.is_named or self.period is not None
+        may_be_mistake = self.start.is_refused or report.state is JobState.RUNNING
+        if may_be_mistake and not is_declared:
+            return None  # a known schedule still becomes overdue
+        # A folder that cannot be used is an alarm for a whole cluster's backup, but not a tenant's.
+        if may_be_mistake or (self.database and not is_declared):
+            return structs.replace(report, only_if_known=True)
+        return report
 
     def _first(self, state: JobState, *, only_if_known: bool = False) -> JobReport:
         return JobReport(

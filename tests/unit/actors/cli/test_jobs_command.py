@@ -137,6 +137,34 @@ def test_a_backup_that_fails_says_why(site, tmp_path, monkeypatch) -> None:
 
 
 @pytest.mark.extended
+def test_a_tenants_mistakes_raise_no_alarm(site, tmp_path, monkeypatch) -> None:
+    def interrupt(_seconds: float) -> None:
+        raise KeyboardInterrupt
+
+    def as_tenant(target: str, *flags: str) -> int:
+        return backup([f"{tmp_path}/{target}", "--database=shop", "-u", "tim", site.flag, *flags])
+
+    monkeypatch.setitem(BackupSchedule.__init__.__kwdefaults__, "sleep", interrupt)
+    monkeypatch.setattr("signal.signal", lambda *_: None)
+    site.run("CREATE DATABASE shop")
+    site.user("tim", "ALL ON DATABASE shop", "BACKUP ON DATABASE shop", "ALL ON GRAPH shop")
+    assert as_tenant("taken.backup") == 0
+    for mistake in (
+        ["new.backup", "--users"],
+        ["folder/", "--users"],
+        ["folder/", "--users", "--expect_every=1d"],
+        ["folder/", "--users", "--every=1d", "--no_log"],
+        ["taken.backup"],
+        ["taken.backup/folder/"],
+        ["taken.backup/new.backup"],
+    ):
+        assert as_tenant(*mistake) == 1
+        assert (site.states(), status([site.flag])) == ([("backup", "done")], 0), mistake
+    assert as_tenant("folder/", "--job=nightly") == 0
+    assert as_tenant("folder/", "--job=nightly", "--users") == status([site.flag]) == 1
+
+
+@pytest.mark.extended
 def test_a_schedule_and_the_archive_of_each_group(tmp_path: Path, monkeypatch) -> None:
     def day(_seconds: float) -> None:
         eventually(lambda: site.states() == [("archive", "running")] * 2 + [("backup", "idle")])
