@@ -74,6 +74,10 @@ SELECT oid::int8 FROM used WHERE oid <> 0
 # The xmin of a column's row changes with every ALTER of that column, also with one that rewrites
 # the values and keeps the type. Such a rewrite does not appear in the stream. This query locks no
 # table, so it never waits for a migration.
+#
+# A table that the publication does not list itself, such as a partition, can be made unlogged,
+# filled, and made logged again between two readings. That leaves only a new file and a new TOAST
+# table. The latter is the better sign, because TRUNCATE and VACUUM FULL keep it.
 _VERSION: Final = f"""{_TREE}
 SELECT encode(sha256(convert_to(concat(
   (SELECT array_agg((
@@ -88,6 +92,9 @@ SELECT encode(sha256(convert_to(concat(
   (SELECT array_agg(enumlabel ORDER BY oid) FROM pg_enum WHERE enumtypid = ANY(%(types)s::oid[])),
   (SELECT array_agg(a.xmin ORDER BY attrelid, attnum) FROM pg_type t
     JOIN pg_attribute a ON attrelid = typrelid AND attnum > 0 WHERE t.oid = ANY(%(types)s::oid[])),
+  (SELECT array_agg(coalesce(nullif(reltoastrelid, 0), relfilenode) ORDER BY c.oid)
+    FROM tree JOIN pg_class c USING (oid) WHERE relkind = 'r'
+      AND NOT EXISTS (SELECT FROM pg_publication_rel WHERE prrelid = c.oid AND prpubid = p.oid)),
   p.oid, p.xmin), 'UTF8')), 'hex'),
   concat_ws(' ',
     (SELECT sum(hashtextextended((oid, relnamespace, relname, relpersistence, relreplident,

@@ -105,6 +105,51 @@ def test_a_refresh_does_what_the_stream_cannot(
     assert re.search(f"refreshing: .*({reason})", caplog.text)
 
 
+KEYED_PARTS = """
+CREATE TABLE events (id int PRIMARY KEY, what {}) PARTITION BY RANGE (id);
+CREATE TABLE part PARTITION OF events DEFAULT; INSERT INTO events VALUES (1, '1');
+"""
+ALL_TABLES = f"""
+CREATE TABLE part (id int PRIMARY KEY, what text); INSERT INTO part VALUES (1, '1');
+CREATE PUBLICATION {SLOT} FOR ALL TABLES
+"""
+UNLOGGED = "ALTER TABLE part SET UNLOGGED; INSERT INTO part VALUES (2, '2');"
+LOGGED = "ALTER TABLE part SET LOGGED"
+
+
+@pytest.mark.parametrize(
+    "tables",
+    [KEYED_PARTS.format("text"), KEYED_PARTS.format("int"), ALL_TABLES],
+    ids=["with TOAST", "without TOAST", "all tables"],
+)
+def test_rows_that_were_loaded_while_unlogged_arrive(db, source, tables):
+    ids = "MATCH (n:Event|Part) RETURN n.id ORDER BY n.id"
+    source.run(tables)
+    with db.follow(source.address) as follower:
+        source.run(UNLOGGED + LOGGED)
+        follower.catch_up()
+        assert rows(db, ids) == [[1], [2]]
+        source.run(UNLOGGED.replace("2", "3"))
+        with pytest.warns(UserWarning, match="part is unlogged"):
+            follower.catch_up()
+        source.run(LOGGED)
+        follower.catch_up()
+        assert rows(db, ids) == [[1], [2], [3]]
+    source.run(UNLOGGED.replace("2", "4") + LOGGED)
+    with db.follow(source.address) as follower:
+        follower.catch_up()
+        assert rows(db, ids) == [[1], [2], [3], [4]]
+
+
+def test_other_rewrites_of_a_partition_need_no_refresh(db, source):
+    source.run(KEYED_PARTS.format("text"))
+    with db.follow(source.address) as follower:
+        source.run("VACUUM FULL part")
+        source.run("TRUNCATE events; INSERT INTO events VALUES (2, '2')")
+        follower.catch_up()
+        assert (rows(db, "MATCH (n:Event) RETURN n.id"), follower.status().refreshes) == ([[2]], 1)
+
+
 def test_awkward_declarations_need_no_refresh_in_a_closed_schema(db, source):
     # PostgreSQL 13 cannot insert into a generated column of a domain with NOT NULL.
     loud = '"Name"' if source.connection.info.server_version >= 140_000 else "text"
