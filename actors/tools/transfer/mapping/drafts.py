@@ -35,6 +35,7 @@ class MappingDraft:
     ends: list[Reference] = field(default_factory=list)
     references: dict[str, Reference] = field(default_factory=dict)  # keyed by their first column
     is_open: bool = False  # whether the user must still answer a question about this table
+    has_doubts: bool = False  # whether a column stays a property for lack of evidence
     type_column: str = ""
     # The label and the relationship type that an earlier import has given the table.
     label: str = ""

@@ -21,6 +21,7 @@ __all__ = [
     "fills_role",
     "is_amount",
     "is_id_like",
+    "is_of_other_system",
     "is_pointer",
     "is_role",
     "label_of",
@@ -28,6 +29,7 @@ __all__ = [
     "may_number_rows",
     "points_upward",
     "reference_type",
+    "relates_rows",
     "spelled",
     "stem",
     "subjects",
@@ -60,6 +62,12 @@ _ROLES: Final = _STAFF_ROLES | _set(
     "owner author assignee assigned creator reviewer reporter sender recipient receiver buyer "
     "seller friend follower followee followed following referrer referred spouse"
 )
+_RELATIONS: Final = _set(
+    "parent child root reply next prev previous prior predecessor successor sequel prequel remake "
+    "related linked duplicate merged replacement replace replaced supersede superseded partner "
+    "twin sibling prerequisite depend return reverse opposite"
+)
+_OTHER_SYSTEMS: Final = _set("archive legacy external ext foreign remote erp crm sap imdb tmdb")
 _ENDS: Final = (
     ("source", "target"),
     ("src", "dst"),
@@ -227,6 +235,17 @@ def points_upward(column: str, subject: Words) -> bool:
     parts = set(stem(column))
     is_above = bool(parts & (_UPWARD | _RELATIVES)) and _is_person(subject)
     return is_above or bool(parts & {"parent", "reply"})
+
+
+def relates_rows(column: str, subject: Words) -> bool:
+    """Whether a column's name says how its row relates to another one, as ``next_stop_id`` does."""
+    qualifiers = {*stem(column), *spelled(column)} - set(subject)
+    return bool(qualifiers & (_RELATIONS | _RELATIVES | _ROLES | _PREPOSITIONS))
+
+
+def is_of_other_system(column: str, own_words: Words) -> bool:
+    """Whether a word of a column's name, other than ``own_words``, is one such as "legacy"."""
+    return bool(_OTHER_SYSTEMS.intersection(spelled(column)) - set(own_words))
 
 
 def edge_columns(header: Sequence[str]) -> tuple[str, str] | None:

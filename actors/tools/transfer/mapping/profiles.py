@@ -140,6 +140,10 @@ class TableProfile:
     def is_filled(self, name: str) -> bool:
         return not (self._hashes[name] == _MISSING).any()
 
+    def has_repeats(self, name: str) -> bool:
+        """Whether two rows have the same value in a column. Missing values do not count."""
+        return len(self.values(name)) < int(np.count_nonzero(self._hashes[name] != _MISSING))
+
     def equal_share(self, name: str, other: str) -> float:
         """The fraction of the non-null cells of ``name`` that equal ``other`` in the same row."""
         cells = self._hashes[name]

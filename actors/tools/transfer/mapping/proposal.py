@@ -10,6 +10,7 @@ ambiguous, the proposal contains a question instead of a guess, and the user ans
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import field, replace
@@ -38,6 +39,7 @@ from rayft.actors.tools.transfer.mapping.options import (
     column_in,
 )
 from rayft.actors.tools.transfer.mapping.profiles import TableProfile
+from rayft.actors.tools.transfer.mapping.second_ids import reviewed
 from rayft.actors.tools.transfer.mapping.targets import (
     Evidence,
     GraphKeys,
@@ -505,7 +507,7 @@ class _Proposer:
             # A table's own key is a foreign key only if it is named after the target table.
             if is_key:
                 targets = [t for t in targets if names.likeness(column, t.subject) == 3]
-            verdict = judge_foreign_key(evidence, targets)
+            verdict = reviewed(judge_foreign_key(evidence, targets), evidence, targets, self._graph)
             if target := verdict.target:
                 kind = names.reference_type(column, target.subject)
                 reference = target.reference(column, kind)
@@ -514,6 +516,13 @@ class _Proposer:
                 if target.is_key or not self._has_id_of(draft, target):
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
                     draft.profile.notes += self._declared.notes_on_guess(draft, column)
+            elif verdict.doubted:
+                draft.has_doubts = True
+                draft.profile.notes.append(
+                    f"{column!r} is not linked, and stays a property: its values may fit "
+                    f"{verdict.doubted} by chance. To link it, add --reference "
+                    + shlex.quote(f"{table.name}.{column}={verdict.doubted}")
+                )
             elif verdict.candidates and not self._declared.is_complete(draft):
                 candidates = [t for t in verdict.candidates if not evidence.contradicts(t)]
                 is_foreign = not all(map(evidence.is_own, verdict.candidates))
@@ -691,6 +700,9 @@ class _Proposer:
             return shared  # do not match ids from other id spaces
         evidence = self._evidence(draft, columns[0])
         verdict = judge_end(evidence, self._targets)
+        # An end must refer to something, so a doubt alone changes nothing.
+        if (review := reviewed(verdict, evidence, self._targets, self._graph)).target:
+            verdict = review
         fitting = [verdict.target] if verdict.target else verdict.candidates
         pooled = [t for t in self._table_targets if t.space == "" and evidence.share(t) > 0]
         if has_members and (len(pooled) > 1 or all(t.space == "" for t in fitting)):
@@ -734,7 +746,9 @@ class _Proposer:
                 draft.ends = [replace(reference, type="") for reference in references]
                 if not own_key and not draft.key_is_given:
                     draft.key = _relationship_key(draft, ends)
-        elif not (draft.key or draft.key_is_given or is_referred_to or references):
+        elif not (
+            draft.key or draft.key_is_given or is_referred_to or references or draft.has_doubts
+        ):
             self._ask_for_kind(draft)
 
     def _ask_for_kind(self, draft: MappingDraft) -> None:

@@ -97,6 +97,12 @@ class GraphKeys:
             found += [Target(label, key, subject) for key in keys]
         return found
 
+    def has_repeats(self, label: str, name: str) -> bool:
+        """Whether two nodes of a label have the same value of a property."""
+        value = f"n.{quoted_name(name)}"
+        query = f"MATCH (n:{quoted_name(label)}) RETURN count(DISTINCT {value}) < count({value})"
+        return bool(self._database and self._database.run(query, {})[0][0])
+
     def share(self, target: Target, texts: Sequence[str]) -> float:
         """The fraction of the ids in ``texts`` that match a node of ``target`` in the graph."""
         if self._database is None or not texts or target.label not in self.properties:
@@ -111,6 +117,7 @@ class TargetVerdict:
 
     target: Target | None = None
     candidates: tuple[Target, ...] = ()
+    doubted: Target | None = None  # a target that the values fit, though perhaps by chance
 
 
 class Evidence:
@@ -135,7 +142,7 @@ class Evidence:
             for profile, column in target.columns:
                 found |= np.isin(self.values, profile.values(column))
             share = float(found.mean()) if len(found) else 0.0
-            if share < 1 and target.is_key and target.property:
+            if share < 1 and (target.is_key or not target.columns) and target.property:
                 share = max(share, self._graph.share(target, self.profile.samples[self.column]))
             self._shares[target] = share
         return self._shares[target]
