@@ -197,6 +197,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
     _CLIENT + "Transaction.TransactionHookFailed": ("25N02", "unable to complete transaction"),
     DEADLOCK_DETECTED: ("50N05", "deadlock detected"),
     OUTDATED: ("25N11", "conflicting transaction state"),
+    _CLIENT + "Transaction.ImportOutdated": ("25N11", "conflicting transaction state"),
     _CLIENT + "Transaction.TransactionAccessedConcurrently": (
         "25N11",
         "conflicting transaction state",

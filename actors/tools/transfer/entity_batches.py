@@ -127,6 +127,11 @@ class Batch:
     def __len__(self) -> int:
         return len(self.lines)
 
+    @property
+    def is_keyed(self) -> bool:
+        """Whether the rows find their entities by a key."""
+        return self.match_by is not None and self.matching is not Matching.NEVER
+
     def take(self, rows: npt.NDArray[Any]) -> Batch:
         """Return a batch of the rows that an index array or a Boolean mask selects."""
         numbers = np.arange(len(self))[rows]

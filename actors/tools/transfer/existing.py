@@ -5,6 +5,10 @@ same properties, and each entity is matched only once, so two equal rows become 
 entities that existed when this run began are considered, so an import into empty labels and types
 needs no further queries.
 
+That holds until a write's check (``checked_writes.py``) finds that another client adds to the same
+label or type. From then on the label or type is *shared*: rows with a key match all entities that
+this run has not created itself, and a check only refuses entities with the keys of its rows.
+
 Integer and string keys are sent to ``rayft.import.find`` as one encoded column, and the ids come
 back as a column, too. Other lookups return a single row of lists, because the driver is slow with
 many rows.
@@ -17,13 +21,14 @@ from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import field, replace
-from itertools import chain, count, product, repeat
+from itertools import chain, compress, count, product, repeat
 from typing import Any, Final
 
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
 from rayft._dataclasses import dataclass
+from rayft.actors.tools.transfer.checked_writes import CreatedIds, key_rule
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import (
     KEY_SEPARATOR,
@@ -39,6 +44,7 @@ from rayft.actors.tools.transfer.typed_lists import list_text
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
+from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -54,6 +60,7 @@ _PLACES_A_KEY_MAX: Final = 4
 # A column with more distinct keys is looked up in round trips of its own.
 _SHARED_KEYS_MAX: Final = 2_000
 _FIRST_NODES: Final = 5
+_ID_MAX: Final = 2**62
 # If a batch has more labels or types than this, a single query first finds out which of them exist.
 _ASKED_NAMES_MAX: Final = 16
 # Patterns that recognize a key's type from the start of its text. Integers, strings and UUIDs are
@@ -84,10 +91,12 @@ class ExistingMatches:
     ids: IntArray  # the id of each row's node or relationship; NOWHERE for a new one
     # For each row, the ids of the relationships that it replaces.
     stale: dict[int, list[int]] = field(default_factory=dict)
+    # For each shared label or type, what the write of new rows must check.
+    rules: dict[str, KeyRule] = field(default_factory=dict)
 
 
 class Existing:
-    """Looks up an import's rows in the graph. Pass each batch exactly once, in order."""
+    """Looks up an import's rows in the graph. Pass a batch without a key only once."""
 
     def __init__(self, database: ImportTarget) -> None:
         self._database = database
@@ -97,6 +106,11 @@ class Existing:
         # Existing nodes that no keyless row has matched yet: label -> property hash -> node ids.
         self._keyless: dict[str, dict[int, list[int]]] = {}
         self._taken: set[int] = set()  # relationships already matched to a keyless row
+        self._created_nodes = CreatedIds(of_nodes=True)
+        self._created_relationships = CreatedIds(of_nodes=False)
+        self._shared: set[str] = set()  # patterns, as in ``_last_ids``
+        # For each pattern, an id below which the next lookup misses no entity of another client.
+        self._unseen_ids: dict[str, int] = {}
 
     def nodes_with(self, keys: Keys) -> IntArray:
         """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
@@ -161,7 +175,12 @@ class Existing:
             # Record the highest ids even for rows that need no matching, so that the entities they
             # create do not count as existing before this run.
             lasts = [self._last_id(_pattern(batch, name)) for name in names]
-            if batch.matching is Matching.NEVER or not names or lasts[0] == NOWHERE:
+            if batch.matching is Matching.NEVER or not names:
+                continue
+            if batch.is_keyed and _pattern(batch, names[0]) in self._shared:
+                found.rules[names[0]] = self.rule(batch, names[0])
+                lasts[0] = _ID_MAX
+            if lasts[0] == NOWHERE:
                 continue
             rows = np.flatnonzero(batch.kinds == kind)
             some = batch.take(rows)
@@ -174,8 +193,40 @@ class Existing:
                 assert keys.identity is not None
                 identity = NodeIdentity(names[0], keys.identity.properties, keys.identity.types)
                 ids = self.nodes_with(replace(keys, identity=identity))
-                found.ids[rows] = np.where(ids > lasts[0], NOWHERE, ids)
+                is_new = (ids > lasts[0]) | self._created_nodes.contains(ids)
+                found.ids[rows] = np.where(is_new, NOWHERE, ids)
         return found
+
+    def rule(self, batch: Batch, name: str) -> KeyRule:
+        """What the write of a batch must check, if its rows are looked up after this call."""
+        return key_rule(batch, name, self._unseen_id(_pattern(batch, name)))
+
+    def check(self, batch: Batch, matches: ExistingMatches, new: IntArray) -> KeyCheck:
+        """Build the check for a write that creates the rows ``new``."""
+        kinds = distinct(batch.kinds[new]).tolist() if batch.is_keyed else []
+        rules = [
+            matches.rules.get(name) or KeyRule(name, self._unseen_id(_pattern(batch, name)))
+            for name in dict.fromkeys(name for kind in kinds for name in batch.names[kind][:1])
+        ]
+        return self.created(batch).check(rules)
+
+    def note_passed(self, batch: Batch, check: KeyCheck, first: int) -> None:
+        """Record that a write has passed ``check``, and has created entities from ``first`` on."""
+        for rule in check.rules:
+            self._unseen_ids[_pattern(batch, rule.name)] = first
+
+    def note_refused(self, batch: Batch) -> None:
+        """Record that other clients write to the labels or types of a batch, too."""
+        for pattern in {_pattern(batch, names[0]) for names in batch.names if names}:
+            self._shared.add(pattern)
+            self._unseen_ids[pattern] = self._highest_id(pattern) + 1
+
+    def created(self, batch: Batch) -> CreatedIds:
+        """The entities of a batch's kind that this run has created. The caller adds to them."""
+        return self._created_relationships if batch.ends else self._created_nodes
+
+    def _unseen_id(self, pattern: str) -> int:
+        return self._unseen_ids.get(pattern, self._last_id(pattern) + 1)
 
     def _note_new_names(self, batch: Batch) -> None:
         """Find with one query which labels or types of a batch the graph lacks."""
@@ -188,9 +239,12 @@ class Existing:
     def _last_id(self, pattern: str) -> int:
         """The highest id among the entities that match ``pattern``, cached from the first call."""
         if pattern not in self._last_ids:
-            ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
-            self._last_ids[pattern] = NOWHERE if last is None else last
+            self._last_ids[pattern] = self._highest_id(pattern)
         return self._last_ids[pattern]
+
+    def _highest_id(self, pattern: str) -> int:
+        ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
+        return NOWHERE if last is None else int(last)
 
     def _by_key(self, identity: NodeIdentity, texts: Sequence[str]) -> IntArray:
         names = [f"x.{quoted_name(name)}" for name in identity.properties]
@@ -232,7 +286,9 @@ class Existing:
         known: dict[Hashable, list[int]] = defaultdict(list)
         at_node: dict[int, list[int]] = defaultdict(list)
         ((*ids, maps),) = self._database.run(query, parameters)
-        for relationship, *ends, properties in zip(*ids, maps or repeat({}), strict=False):
+        is_own = self._created_relationships.contains(np.array(ids[0], np.int64))
+        stored = zip(*ids, maps or repeat({}), strict=False)
+        for relationship, *ends, properties in compress(stored, (~is_own).tolist()):
             if match_by is not None or relationship not in self._taken:
                 known[*ends, _fingerprint(properties, match_by)].append(relationship)
                 at_node[ends[own]].append(relationship)

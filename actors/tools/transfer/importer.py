@@ -9,6 +9,9 @@ records when the import is complete.
 A batch has an idempotency key, derived from its position. So it can be sent again when its outcome
 is not known, and when an earlier process has left it in flight: the database applies it once.
 
+The statement also checks that no other client has created an entity with the key of a new row
+since the batch was looked up. If one has, nothing is written, and the rows are looked up again.
+
 If the database rejects a batch because of one row, such as one that violates a constraint, the
 batch is bisected until that row is found. The row is then skipped.
 """
@@ -26,6 +29,7 @@ from neo4j.exceptions import Neo4jError
 
 from rayft._dataclasses import dataclass
 from rayft.actors.base.thread_pool import ThreadPool
+from rayft.actors.tools.transfer.checked_writes import ATTEMPTS_MAX, CheckedWrites
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget
 from rayft.actors.tools.transfer.constraints import BatchCheck
 from rayft.actors.tools.transfer.entities import Skipped
@@ -39,10 +43,12 @@ from rayft.actors.tools.transfer.entity_batches import (
 )
 from rayft.actors.tools.transfer.existing import SEVERAL, Existing, ExistingMatches
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
+from rayft.actors.tools.transfer.planned_nodes import PlannedNodes
 from rayft.actors.tools.transfer.tables.table import BLOCK_ROWS
 from rayft.actors.tools.transfer.unfinished import forget
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.library.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
+from rayft.graph.library.procedures.key_checks import OUTDATED
 from rayft.graph.storage.base.distinct import without
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import MATRIX_VERSION, encode
@@ -75,13 +81,9 @@ _REFUSED: Final = -3  # the placeholder id of a row that a dry run rejects
 
 T = TypeVar("T")
 
-# Writes the rows of a batch, and its progress record. ``first`` is the id of the first entity that
+# Adds the progress record to the write of a batch. ``first`` is the id of the first entity that
 # the batch created. For relationships, it is valid only if the record has ``merged`` set.
-_WRITE: Final = """
-CALL {procedure}($rows) YIELD first
-CREATE (p:RayftImport) SET p = $record, p.first = first
-RETURN first
-"""
+_WRITTEN: Final = "CREATE (p:RayftImport) SET p = $record, p.first = first RETURN first"
 _LEFT_OUT: Final = "CREATE (p:RayftImport) SET p = $record"
 _BEGIN: Final = """
 MERGE (p:RayftImport {import: $import, phase: 0})
@@ -92,7 +94,8 @@ _RECORDS: Final = """
 MATCH (p:RayftImport {import: $import, phase: $phase}) RETURN properties(p) ORDER BY p.place
 """
 _RECORD: Final = """
-MATCH (p:RayftImport {import: $import, phase: $phase, place: $place}) RETURN p.first
+MATCH (p:RayftImport {import: $import, phase: $phase, place: $place, count: $count, made: $made})
+RETURN p.first
 """
 # The error text with which releases up to 0.6.0 reject embeddings encoded as matrices.
 _UNKNOWN_MATRICES: Final = f"cannot read these rows: write set of version {MATRIX_VERSION},"
@@ -210,6 +213,7 @@ class Importer:
         self._skipped_max = skipped_max
         self._progress = progress
         self._existing = Existing(cluster)
+        self._writes = CheckedWrites(cluster)
         self._has_old_nodes = False  # whether any row has matched an existing node
         self._sends_matrices = True  # cleared once an older server rejects matrices
         self.report = ImportReport()
@@ -301,13 +305,47 @@ class Importer:
         self.report.resumed += count
         return count
 
-    def _send(self, phase: int, place: int, work: _BatchWork, start: int, stop: int) -> None:
+    def _send(
+        self, phase: int, place: int, work: _BatchWork, start: int, stop: int, attempt: int = 1
+    ) -> None:
         """Write a batch's rows ``start`` to ``stop``. ``place`` is its row offset in the phase."""
-        if _matrix_bytes(work.batch, start, stop) > BATCH_BYTES and stop - start > 1:
-            self._send_halves(phase, place, work, start, stop)
-            return
+        key = {"import": self._name, "phase": phase, "place": place + start}
+        name = f"{self._token}/{phase}/{place + start}+{stop - start}"
+        try:
+            if self._write(key, name, work, start, stop):
+                return
+        except (Neo4jError, GraphError) as error:  # GraphError: a value cannot be encoded
+            codes = (*OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else OF_ROWS
+            if error.code == OUTDATED and attempt < ATTEMPTS_MAX:
+                self._match_again(work, start)
+                # Fewer rows are less likely to meet the writes of a busy client again.
+                if attempt == 1 or stop - start == 1:
+                    self._send(phase, place, work, start, stop, attempt + 1)
+                    return
+            elif self._sends_matrices and _UNKNOWN_MATRICES in str(error.message):
+                self._sends_matrices = False
+                self._send(phase, place, work, start, stop)
+                return
+            elif isinstance(error, Neo4jError) and not (error.code or "").startswith(codes):
+                raise
+            elif stop - start == 1:
+                reason = str(getattr(error, "message", None) or error).partition("\n")[0]
+                record = {**key, "count": 1, "reason": reason}
+                self._cluster.run(_LEFT_OUT, {"record": record}, f"{name}/left out")
+                work.matches.ids[start] = NOWHERE
+                self._skip(Skipped(work.batch.origin(start), reason))
+                return
+        self._send_halves(phase, place, work, start, stop)
+
+    def _write(
+        self, key: dict[str, Any], name: str, work: _BatchWork, start: int, stop: int
+    ) -> bool:
+        """Write some rows in one statement. Returns False if they are too large for that."""
+        batch = work.batch
+        if _matrix_bytes(batch, start, stop) > BATCH_BYTES and stop - start > 1:
+            return False
         rows = np.arange(start, stop)
-        if work.batch.matching is Matching.REMOVE:
+        if batch.matching is Matching.REMOVE:
             rows = rows[:0]
         elif work.lost:
             rows = without(rows, np.fromiter(work.lost, dtype=np.int64))
@@ -316,43 +354,51 @@ class Importer:
         stale = [
             one for row, ids in work.matches.stale.items() if start <= row < stop for one in ids
         ]
-        key = {"import": self._name, "phase": phase, "place": place + start}
-        name = f"{self._token}/{phase}/{place + start}+{stop - start}"
-        undone_by_id = phase == _RELATIONSHIPS and (work.ends_were_there or self._has_old_nodes)
+        undone_by_id = bool(batch.ends) and (work.ends_were_there or self._has_old_nodes)
         keeping = work.keeping[(start <= work.keeping) & (work.keeping < stop)]
         merged = bool(len(old) or len(keeping) or stale or undone_by_id)
         record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
         record.update(found=len(old), replaced=len(stale), merged=merged)
-        try:
-            data = encode(_write_set(work, new, old, stale, keeping), matrices=self._sends_matrices)
-            if len(data) > BATCH_BYTES and stop - start > 1:
-                self._send_halves(phase, place, work, start, stop)
-                return
-            check_size(data)
-            statement = _WRITE.format(procedure=MERGE_ROWS if merged else CREATE_ROWS)
-            answer = self._cluster.run(statement, {"record": record, "rows": data}, name)
-        except (Neo4jError, GraphError) as error:  # GraphError: a value cannot be encoded
-            if self._sends_matrices and _UNKNOWN_MATRICES in str(error.message):
-                self._sends_matrices = False
-                self._send(phase, place, work, start, stop)
-                return
-            codes = (*OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else OF_ROWS
-            if isinstance(error, Neo4jError) and not (error.code or "").startswith(codes):
-                raise
-            if stop - start > 1:
-                self._send_halves(phase, place, work, start, stop)
-                return
-            reason = str(getattr(error, "message", None) or error).partition("\n")[0]
-            record = {**key, "count": 1, "reason": reason}
-            self._cluster.run(_LEFT_OUT, {"record": record}, f"{name}/left out")
-            work.matches.ids[start] = NOWHERE
-            self._skip(Skipped(work.batch.origin(start), reason))
-            return
-        if phase == _NODES:
+        data = encode(_write_set(work, new, old, stale, keeping), matrices=self._sends_matrices)
+        if len(data) > BATCH_BYTES and stop - start > 1:
+            return False
+        check_size(data)
+        check = self._existing.check(batch, work.matches, new)
+        parameters = {"record": record, "rows": data}
+        procedure = MERGE_ROWS if merged else CREATE_ROWS
+        answer = self._writes.run(procedure, _WRITTEN, parameters, name, check)
+        if answer:
+            self._existing.note_passed(batch, check, answer[0][0])
+        if len(new):
             # A batch that was already applied returns no row, so its progress record is read.
-            ((first,),) = answer or self._cluster.run(_RECORD, key)
-            work.matches.ids[new] = first + np.arange(len(new))
+            self._note_ids(work, new, answer or self._cluster.run(_RECORD, record))
         self._count(record)
+        return True
+
+    def _note_ids(self, work: _BatchWork, new: IntArray, answer: list[list[Any]]) -> None:
+        """Record the ids of the rows ``new``. Without an answer, another run has written them."""
+        if answer:
+            first = answer[0][0]
+            work.matches.ids[new] = first + np.arange(len(new))
+            if self._writes.are_checked:  # otherwise ``first`` may not be a relationship's id
+                self._existing.created(work.batch).add(first, len(new))
+        elif work.batch.is_keyed:
+            self._match_again(work, new.item(0))
+        elif not work.batch.ends:
+            raise ImportStopped("another run of the same import has overtaken this one")
+
+    def _match_again(self, work: _BatchWork, start: int) -> None:
+        """Look up a batch's rows from ``start`` on again, because another client has written."""
+        batch = work.batch
+        self._existing.note_refused(batch)
+        matches = self._existing.matches(batch.take(np.arange(start, len(batch))))
+        work.matches.ids[start:] = matches.ids
+        work.matches.stale = {start + row: ids for row, ids in matches.stale.items()}
+        work.matches.rules = matches.rules
+        for row in (start + np.flatnonzero(matches.ids == SEVERAL)).tolist():
+            if row not in work.lost:
+                work.lost[row] = not_found(batch.keys[0], row, True)
+                self._skip(Skipped(batch.origin(row), work.lost[row]))
 
     def _send_halves(self, phase: int, place: int, work: _BatchWork, start: int, stop: int) -> None:
         middle = (start + stop) // 2
@@ -376,7 +422,7 @@ def check(sources: Sequence[ImportInput], database: ImportTarget | None) -> Impo
     constraints = BatchCheck(database) if database else None
 
     def counted(batch: Batch) -> tuple[IntArray, int]:
-        work = _looked_up(batch, existing, report)
+        work = _looked_up(batch, existing, report, planned)
         if constraints:
             constraints.refuse(batch, work.matches.ids, work.lost)
         for row in work.skipped():
@@ -386,7 +432,8 @@ def check(sources: Sequence[ImportInput], database: ImportTarget | None) -> Impo
         report.existing += old
         return work.matches.ids, len(batch) - len(work.lost) - old
 
-    with IdTable() as table:
+    with IdTable() as table, IdTable() as other_keys:
+        planned = PlannedNodes(sources, other_keys)
         for batch in distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
             ids, new = counted(batch)
             report.nodes += new
@@ -426,7 +473,12 @@ def with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
         yield replace(batch, ends=ends)
 
 
-def _looked_up(batch: Batch, existing: Existing | None, report: ImportReport) -> _BatchWork:
+def _looked_up(
+    batch: Batch,
+    existing: Existing | None,
+    report: ImportReport,
+    planned: PlannedNodes | None = None,
+) -> _BatchWork:
     """Look up in the graph a batch's unknown end nodes, and then its rows."""
     work = _BatchWork(batch, ExistingMatches(np.full(len(batch), NOWHERE, np.int64)), {})
     for end, (keys, ids) in enumerate(zip(batch.keys, batch.ends, strict=False)):
@@ -435,6 +487,8 @@ def _looked_up(batch: Batch, existing: Existing | None, report: ImportReport) ->
         if len(missing) and existing and keys.identity and keys.identity.label:
             ids[missing] = existing.nodes_with(keys.take(missing))
             work.ends_were_there |= bool((ids[missing] >= 0).any())
+        if planned and len(missing := np.flatnonzero(ids == NOWHERE)):
+            ids[missing] = planned.find(keys.take(missing))
         if end == batch.own_end and batch.file in report.left_out:
             # A skipped row may share its id with another node. That node must not get the
             # relationship for the skipped row's foreign key.
@@ -446,7 +500,6 @@ def _looked_up(batch: Batch, existing: Existing | None, report: ImportReport) ->
         work.matches = existing.matches(batch)
     for row in np.flatnonzero(work.matches.ids == SEVERAL).tolist():
         work.lost[row] = not_found(batch.keys[0], row, True)
-    work.batch = replace(batch, keys=())
     return work
 
 
@@ -459,7 +512,7 @@ def _matrix_bytes(batch: Batch, start: int, stop: int) -> int:
 def _write_set(
     work: _BatchWork, new: IntArray, old: IntArray, stale: Sequence[int], keeping: IntArray
 ) -> WriteSet:
-    batch = work.batch
+    batch = replace(work.batch, keys=())
     changes = (batch if len(new) == len(batch) else batch.take(new)).write_set()
     if len(old) and batch.match_by is not None:
         ids, rows = work.matches.ids[old], batch.take(old)

@@ -256,7 +256,8 @@ def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
     if others := [files for name, files in cut_off.items() if name not in names]:
         raise FileProblem(
             f"an import was interrupted: {'; '.join(others)}. Run its command again, or rayft "
-            "import --undo to delete what it imported, or --forget to keep that data"
+            "import --undo to delete what it imported, or --forget to keep that data. If it is "
+            "still running, wait until it has ended"
         )
     return bool(cut_off)
 

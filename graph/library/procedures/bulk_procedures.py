@@ -3,7 +3,8 @@
 The argument is an encoded write set (``write_set_codec.py``), so data needs no conversion between
 rows and columns on its way from the files to the graph. New entities have no ids yet: nodes are
 numbered from 0, and get their ids here in that order. ``rayft.import.merge`` also updates existing
-entities, and returns the first id of its new relationships if it creates any.
+entities, and returns the first id of its new relationships if it creates any. With a second
+argument, it first checks that no other client has created the same entities (``key_checks.py``).
 
 ``rayft.import.find`` maps a column of keys to node ids. Both columns are encoded as bytes.
 """
@@ -19,6 +20,7 @@ import numpy as np
 
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CorruptionError, CypherArgumentError
+from rayft.graph.library.procedures.key_checks import KeyCheck, outdated
 from rayft.graph.storage.entity_changes import NewNode, NewRelationship
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import IndexInfo
@@ -69,6 +71,8 @@ def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     given = _decoded(MERGE_ROWS, arguments[0], _UPDATES)
+    if arguments[1] is not None:
+        _check_lookups(call, KeyCheck.parse(arguments[1]), given)
     step = WriteSet(allows_nested=call.budget.nested_properties)
     first = _add_nodes(call, given, step)
     first_relationship = _add_relationships(call, given, step)
@@ -87,6 +91,20 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
             else:
                 step.set_relationship_property(op.ids, op.key, op.values)
     yield _applied(call, step, first if first_relationship is None else first_relationship)
+
+
+def _check_lookups(call: Call, check: KeyCheck, given: WriteSet) -> None:
+    """Refuse a batch whose new entities exist by now, or whose existing ones are gone."""
+    check.enforce(call, given)
+    for op in _updates(given):
+        if check.of_nodes and isinstance(op, (SetNodeProperty, AddLabel)):
+            alive = call.root.nodes_alive(op.ids)
+        elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
+            alive = call.root.relationships_alive(op.ids)
+        else:
+            continue
+        if not alive.all():
+            raise outdated()
 
 
 def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:
@@ -240,9 +258,10 @@ BULK_PROCEDURES: Procedures = {
     ),
     MERGE_ROWS: Procedure(
         MERGE_ROWS,
-        (("rows", "any"),),
+        (("rows", "any"), ("check", "any")),
         (("first", "integer"),),
         compute=_merge,
+        defaults=(None,),
         description="Creates and updates what 'rayft import' has read.",
         writes=True,
     ),

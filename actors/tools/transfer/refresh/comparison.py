@@ -121,7 +121,15 @@ class TableComparison:
                 if not (self._following and row.is_reference):
                     self._difference.bad_rows.skip(row)
             if len(batch):
+                self._add_rules(batch)
                 yield batch
+
+    def _add_rules(self, batch: Batch) -> None:
+        """Note what the writes of a batch must check. A subscriber is its tables' only writer."""
+        if self._following is None:
+            difference = self._difference
+            rules = difference.relationship_rules if batch.ends else difference.node_rules
+            rules.update(self._existing.rule(batch, names[0]) for names in batch.names if names)
 
     def _compare_nodes(self, batches: Iterable[Batch]) -> IntArray:
         """Compare the node rows with the graph, and return the node id of each row."""

@@ -16,6 +16,7 @@ from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.actors.tools.transfer.importer import ImportReport
 from rayft.actors.tools.transfer.refresh.stored import joined_ids
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
+from rayft.graph.library.procedures.key_checks import KeyRule
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
@@ -148,6 +149,9 @@ class Difference:
     violations: list[Violation] = field(default_factory=list)
     node_handovers: Handovers = field(default_factory=Handovers)
     relationship_handovers: Handovers = field(default_factory=Handovers)
+    # What the writes of new entities must check, since other clients may create the same ones.
+    node_rules: set[KeyRule] = field(default_factory=set)
+    relationship_rules: set[KeyRule] = field(default_factory=set)
 
     def handovers(self, *, of_nodes: bool) -> Handovers:
         return self.node_handovers if of_nodes else self.relationship_handovers

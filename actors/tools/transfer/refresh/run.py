@@ -13,6 +13,7 @@ from typing import Final
 from neo4j.exceptions import Neo4jError
 
 from rayft._dataclasses import dataclass
+from rayft.actors.tools.transfer.checked_writes import ATTEMPTS_MAX
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
 from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type, without_undeclared
 from rayft.actors.tools.transfer.entities import FileProblem
@@ -28,6 +29,7 @@ from rayft.actors.tools.transfer.refresh.writer import DifferenceWriter
 from rayft.actors.tools.transfer.table_import import constrain_keys, repeated_keys
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND
 from rayft.graph.errors import ErrorText, GraphError
+from rayft.graph.library.procedures.key_checks import OUTDATED
 
 __all__ = [
     "RefreshOptions",
@@ -133,17 +135,32 @@ def refresh_tables(
     if difference.node_handovers.deleted or difference.relationship_handovers.deleted:
         state += ", except for removed ones whose unique values other rows take over"
     with _writing(state):
-        writer = DifferenceWriter(database, difference)
-        if not writer.write_nodes() and difference.types:
-            # The ids of the new nodes were lost. A second comparison finds them in the graph.
+        attempts = 1
+        while (writer := _add_and_update(database, difference)) is None:
             difference = compare()
-            writer = DifferenceWriter(database, difference)
-            if any(_problems(difference, options)) or not writer.write_nodes():
+            attempts += 1
+            if any(_problems(difference, options)) or attempts > ATTEMPTS_MAX:
                 raise ImportStopped("the graph or the input has changed during the refresh")
-        writer.write_relationships()
     with _writing("only deletions are left"):
         writer.remove()
     return summary
+
+
+def _add_and_update(database: ImportTarget, difference: Difference) -> DifferenceWriter | None:
+    """Write all but the deletions. Returns None if the tables must be compared again.
+
+    That is so if the ids of new nodes were lost, or another client has created the same entities.
+    """
+    writer = DifferenceWriter(database, difference)
+    try:
+        if not writer.write_nodes() and difference.types:
+            return None
+        writer.write_relationships()
+    except Neo4jError as error:
+        if error.code != OUTDATED:
+            raise
+        return None
+    return writer
 
 
 def check_ends(database: ImportTarget, ends: Sequence[Reference]) -> None:

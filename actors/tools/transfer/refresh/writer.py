@@ -18,6 +18,7 @@ from uuid import uuid4
 
 import numpy as np
 
+from rayft.actors.tools.transfer.checked_writes import CheckedWrites, CreatedIds
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.actors.tools.transfer.importer import BATCH_BYTES, check_size
@@ -28,6 +29,7 @@ from rayft.actors.tools.transfer.unfinished import DELETE_NODES, DELETE_RELATION
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
+from rayft.graph.library.procedures.key_checks import KeyRule
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -44,6 +46,7 @@ class DifferenceWriter:
 
     def __init__(self, database: ImportTarget, difference: Difference) -> None:
         self._database = database
+        self._checked = CheckedWrites(database)
         self._difference = difference
         row_count = sum(changes.row_count for changes in difference.labels.values())
         self._created = np.zeros(row_count, np.int64)  # the id of the node created for each row
@@ -54,8 +57,9 @@ class DifferenceWriter:
         groups = self._difference.rows(of_nodes=True)
         self._update_all(groups, self._difference.node_handovers, DELETE_NODES)
         provisional = joined_ids([rows.ids[rows.added] for rows in groups]) - NEW
+        own = CreatedIds(of_nodes=True)
         for some, data in self._creations(groups):
-            if answer := self._write(_MERGE, rows=data):
+            if answer := self._create(data, len(some), own, self._difference.node_rules):
                 self._created[provisional[some]] = answer[0][0] + np.arange(len(some))
             else:
                 knows_ids = False
@@ -68,8 +72,9 @@ class DifferenceWriter:
             self._update(replace(rows, ids=self.in_graph(rows.ids)), rows.changed)
         groups = self._difference.rows(of_nodes=False)
         self._update_all(groups, self._difference.relationship_handovers, DELETE_RELATIONSHIPS)
-        for _, data in self._creations(groups):
-            self._write(_MERGE, rows=data)
+        own = CreatedIds(of_nodes=False)
+        for some, data in self._creations(groups):
+            self._create(data, len(some), own, self._difference.relationship_rules)
 
     def remove(self) -> None:
         self._for_each(DELETE_RELATIONSHIPS, self._difference.removed_relationships)
@@ -102,6 +107,17 @@ class DifferenceWriter:
     def _update(self, rows: RefreshRows, changed: IntArray) -> None:
         for _, data in _batches(changed, partial(_updates, rows)):
             self._write(_MERGE, rows=data)
+
+    def _create(
+        self, data: bytes, count: int, own: CreatedIds, rules: set[KeyRule]
+    ) -> list[list[Any]]:
+        if not rules:
+            return self._write(_MERGE, rows=data)
+        check = own.check(rules)
+        answer = self._checked.run(MERGE_ROWS, "RETURN first", {"rows": data}, uuid4().hex, check)
+        if answer:
+            own.add(answer[0][0], count)
+        return answer
 
     def _creations(self, groups: list[RefreshRows]) -> Iterator[tuple[IntArray, bytes]]:
         """Number the added rows of all groups, and batch them, so small groups share a write."""

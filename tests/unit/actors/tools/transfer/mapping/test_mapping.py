@@ -103,7 +103,8 @@ def test_numbered_tables_are_one_label_if_their_columns_agree(command: Command) 
 @pytest.mark.extended
 @pytest.mark.lowest
 def test_an_older_server_is_named(command: Command, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("rayft.actors.tools.transfer.importer.MERGE_ROWS", "rayft.import.unknown")
+    for module in ("importer", "checked_writes"):
+        monkeypatch.setattr(f"rayft.actors.tools.transfer.{module}.MERGE_ROWS", "rayft.unknown")
     command.write(CINEMA)
     command("c")
     command("c", status=1)

@@ -1,0 +1,83 @@
+"""Sends batches together with the check that their keys are still free (``key_checks.py``)."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Collection
+from typing import Any, Final
+
+import msgspec
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.tools.transfer.cluster import ImportTarget
+from rayft.actors.tools.transfer.entity_batches import Batch
+from rayft.graph.library.procedures.bulk_procedures import MERGE_ROWS
+from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, within
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["ATTEMPTS_MAX", "CheckedWrites", "CreatedIds", "key_rule"]
+
+# How often the same rows are looked up. Each further attempt needs a new write of another client.
+ATTEMPTS_MAX: Final = 50
+# The answers of a server of 0.9.0, and to a user who may only call ``rayft.import.create``.
+_WITHOUT_CHECKS: Final = (
+    "Neo.ClientError.Statement.SyntaxError",
+    "Neo.ClientError.Procedure.ProcedureNotFound",
+    "Neo.ClientError.Security.Forbidden",
+)
+
+
+class CreatedIds:
+    """The ids of the nodes, or of the relationships, that one run has created."""
+
+    def __init__(self, *, of_nodes: bool) -> None:
+        self._of_nodes = of_nodes
+        self._bounds: list[int] = []
+
+    def add(self, first: int, count: int) -> None:
+        place = bisect_right(self._bounds, first)
+        if place and self._bounds[place - 1] == first:
+            self._bounds[place - 1] += count
+        else:
+            self._bounds[place:place] = first, first + count
+
+    def contains(self, ids: IntArray) -> BoolArray:
+        return within(ids, self._bounds)
+
+    def check(self, rules: Collection[KeyRule]) -> KeyCheck:
+        """Build the check of ``rules``, for which these ids are no rivals."""
+        lowest = min((rule.unseen_id for rule in rules), default=2**62)
+        start = bisect_right(self._bounds, lowest) // 2 * 2
+        return KeyCheck(self._of_nodes, tuple(rules), tuple(self._bounds[start:]))
+
+
+def key_rule(batch: Batch, name: str, unseen_id: int) -> KeyRule:
+    """Describe how a batch's rows are identified. Rows without a key need equal properties."""
+    keys = tuple(batch.properties) if batch.match_by is None else batch.match_by
+    if batch.single:
+        return KeyRule(name, unseen_id, (1,) if batch.single[0] else (0,))
+    return KeyRule(name, unseen_id, (0, 1) if batch.ends else (), keys)
+
+
+class CheckedWrites:
+    """Writes batches with their checks, or without them once the database has refused a check."""
+
+    def __init__(self, database: ImportTarget) -> None:
+        self._database = database
+        self.are_checked = True
+
+    def run(
+        self, procedure: str, rest: str, parameters: dict[str, Any], name: str, check: KeyCheck
+    ) -> list[list[Any]]:
+        """Write ``$rows``, and run the clauses ``rest``. ``procedure`` serves without checks."""
+        if self.are_checked:
+            text = f"CALL {MERGE_ROWS}($rows, $check) YIELD first {rest}"
+            try:
+                checked = {**parameters, "check": msgspec.to_builtins(check)}
+                return self._database.run(text, checked, name)
+            except Neo4jError as error:
+                if error.code not in _WITHOUT_CHECKS:
+                    raise
+        rows = self._database.run(f"CALL {procedure}($rows) YIELD first {rest}", parameters, name)
+        self.are_checked = False
+        return rows

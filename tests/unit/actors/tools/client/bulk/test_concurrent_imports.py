@@ -1,0 +1,169 @@
+"""Another client writes between an import's lookup of its rows and their write."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from threading import Barrier
+from typing import Any
+
+import networkx as nx
+import pytest
+
+import rayft
+from rayft.actors.tools.client.bulk.batch_writer import BatchWriter
+from rayft.actors.tools.transfer import importer
+
+ROWS = [{"a": n % 5, "b": n // 5, "line": n, "text": f"t{n}"} for n in range(20)]
+ENDS: dict[str, Any] = {"start": ("N", "a"), "end": ("N", "b")}
+NEW_ENDS: dict[str, Any] = {"start": ("M", "a"), "end": ("M", "b"), "missing_nodes": "create"}
+Intrude = Callable[..., list[str]]
+
+
+@pytest.fixture(scope="module")
+def opened() -> Iterator[rayft.Database]:
+    with rayft.open() as db:
+        db.query("CREATE INDEX FOR (n:Indexed) ON (n.line)")  # so the key gets no constraint
+        yield db
+
+
+@pytest.fixture
+def db(opened: rayft.Database) -> rayft.Database:
+    opened.query("MATCH (n) DETACH DELETE n")
+    opened.import_nodes([{"id": n} for n in range(5)], "N", key="id")
+    return opened
+
+
+@pytest.fixture
+def intrude(monkeypatch: pytest.MonkeyPatch) -> Intrude:
+    """Runs an action just before some writes of batches, and lists those writes."""
+    run = BatchWriter.run
+
+    def install(action: Callable[[], Any], before: range = range(1)) -> list[str]:
+        writes: list[str] = []
+
+        def interrupted(self: Any, text: str, parameters: dict[str, Any], name: str = "") -> Any:
+            if name and "rows" in parameters:
+                if len(writes) in before:
+                    with monkeypatch.context() as patch:
+                        patch.setattr(BatchWriter, "run", run)
+                        action()
+                writes.append(text)
+            return run(self, text, parameters, name)
+
+        monkeypatch.setattr(BatchWriter, "run", interrupted)
+        return writes
+
+    return install
+
+
+def values(db: rayft.Database, text: str) -> list[Any]:
+    return [record[0] for record in db.query(text)]
+
+
+def counts(db: rayft.Database) -> list[int]:
+    return values(db, "UNWIND [COUNT { (:!N) }, COUNT { ()-->() }] AS count RETURN count")
+
+
+IMPORTS: dict[str, tuple[Callable[[rayft.Database], Any], list[int]]] = {
+    "ends": (lambda db: db.import_relationships(ROWS, "R", key=["a", "b"], **ENDS), [0, 20]),
+    "property": (lambda db: db.import_relationships(ROWS, "R", key="text", **ENDS), [0, 20]),
+    "new ends": (lambda db: db.import_relationships(ROWS, "R", key="line", **NEW_ENDS), [5, 20]),
+    "nodes": (lambda db: db.import_nodes(ROWS, "Line", key="text"), [20, 0]),
+    "composite": (lambda db: db.import_nodes(ROWS, ["Pair", "More"], key=["a", "b"]), [20, 0]),
+    "no constraint": (lambda db: db.import_nodes(ROWS, "Indexed", key="line"), [20, 0]),
+    "networkx": (lambda db: db.import_networkx(nx.path_graph(9), label="M", type="R"), [9, 8]),
+    "refresh nodes": (lambda db: db.refresh_nodes(ROWS, "Indexed", key="line"), [20, 0]),
+    "refresh": (lambda db: db.refresh_relationships(ROWS, "R", key="line", **ENDS), [0, 20]),
+    "refresh, no key": (lambda db: db.refresh_relationships(ROWS, "R", **NEW_ENDS), [5, 20]),
+}
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("kind", IMPORTS)
+def test_the_same_rows_are_created_once(db: rayft.Database, intrude: Intrude, kind: str) -> None:
+    call, expected = IMPORTS[kind]
+    intrude(partial(call, db))
+    call(db)
+    assert counts(db) == expected
+
+
+def test_a_row_updates_its_rival(db: rayft.Database, intrude: Intrude) -> None:
+    rival = "MATCH (a:N {id: 1}), (b:N {id: 0}) CREATE (a)-[:R {line: 1, text: 'old'}]->(b)"
+    intrude(partial(db.query, rival))
+    summary = db.import_relationships(ROWS, "R", key="line", **ENDS)
+    assert (summary.relationships_created, summary.matched) == (19, 1)
+    assert values(db, "MATCH ()-[r {line: 1}]->() RETURN r.text") == ["t1"]
+
+
+def test_other_keys_cost_one_attempt(db: rayft.Database, intrude: Intrude) -> None:
+    other = "MATCH (n:N {id: 0}) CREATE (n)-[:R {line: -1}]->(n)"
+    writes = intrude(partial(db.query, other), range(99))
+    db.import_relationships(ROWS, "R", key="line", **ENDS)
+    assert (len(writes), counts(db)) == (2, [0, 22])
+
+
+def test_a_rival_before_every_write(db: rayft.Database, intrude: Intrude) -> None:
+    merge = """
+        WITH $line AS line WHERE NOT EXISTS { (n:Indexed {line: line}) }
+        CREATE (:Indexed {line: toString(line)})
+    """
+    lines = iter(range(20))
+    intrude(lambda: db.query(merge, line=next(lines)), range(20))
+    db.import_nodes(ROWS, "Indexed", key="line")
+    assert counts(db) == [20, 0]
+
+
+def test_a_deleted_match_is_created(db: rayft.Database, intrude: Intrude) -> None:
+    db.import_relationships(ROWS, "R", key="line", **ENDS)
+    intrude(partial(db.query, "MATCH ()-[r {line: 3}]->() DELETE r"))
+    assert db.import_relationships(ROWS, "R", key="line", **ENDS).relationships_created == 1
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("write", range(3))
+@pytest.mark.parametrize("is_same_import", [False, True])
+def test_a_foreign_key_has_one_relationship(
+    db: rayft.Database, intrude: Intrude, tmp_path: Path, write: int, is_same_import: bool
+) -> None:
+    (tmp_path / "teams.csv").write_text("team_id,name\n1,Reds\n2,Blues\n")
+    (tmp_path / "players.csv").write_text("player_id,team_id\n11,1\n12,2\n")
+    rival = (
+        "MERGE (p:Player {player_id: 11}) MERGE (t:Team {team_id: 2}) MERGE (p)-[:HAS_TEAM]->(t)"
+    )
+    action = partial(db.import_files, tmp_path) if is_same_import else partial(db.query, rival)
+    intrude(action, range(write, write + 1))
+    db.import_files(tmp_path)
+    pairs = values(db, "MATCH (p)-->(t) RETURN [p.player_id, t.team_id] AS pair ORDER BY pair")
+    assert (pairs, counts(db)) == ([[11, 1], [12, 2]], [4, 2])
+
+
+@pytest.mark.extended
+def test_threads_with_many_batches(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(importer, "BATCH_BYTES", 300)
+    barrier = Barrier(4)
+
+    def run(shift: int) -> int:
+        barrier.wait(60)
+        rows = ROWS[shift:] + ROWS[:shift]
+        return db.import_relationships(rows, "R", key=["a", "b"], **NEW_ENDS).relationships_created
+
+    with ThreadPoolExecutor(4) as pool:
+        assert sum(pool.map(run, [0, 0, 7, 13])) == 20
+    assert counts(db) == [5, 20]
+
+
+@pytest.mark.parametrize(
+    "check",
+    [
+        7,
+        {"of_nodes": True, "rules": [], "own_bounds": [1]},
+        {"of_nodes": True, "rules": [{"name": "N", "unseen_id": -1}], "own_bounds": []},
+    ],
+)
+def test_a_malformed_check_is_refused(opened: rayft.Database, check: Any) -> None:
+    rows = importer.encode(importer.WriteSet())
+    with pytest.raises(rayft.QueryError, match="The check of an import"):
+        opened.query("CALL rayft.import.merge($rows, $check)", rows=rows, check=check)
