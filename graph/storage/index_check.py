@@ -1,27 +1,43 @@
 """Compares an index with its graph in short steps, and marks it as wrong if they disagree.
 
-The first pass looks up the entry of each entity, and the second looks up the entity of each entry.
+For a range index, the first pass looks up the entry of each entity, and the second looks up the
+entity of each entry. For a search index, one pass compares which entities it has, and looks up the
+terms of a sample of them.
+
 Each step is complete in itself, and may get a newer root than the step before. So a long check
 keeps no old state of the graph alive.
 """
 
 from __future__ import annotations
 
+from contextlib import suppress
 from itertools import islice, pairwise
+from typing import Any
 
 import numpy as np
 
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.range_building import note_duplicate, without_missing
+from rayft.graph.storage.index.range_building import FINDINGS, note_duplicate, without_missing
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.runs import entry_of
+from rayft.graph.storage.index.search_entries import Parts, SearchIndex, joined_ids
+from rayft.graph.storage.index.segments import FREQUENCY_BITS, DamagedSegmentError
 from rayft.graph.storage.index.sort_keys import END
+from rayft.graph.storage.index.text_keys import encoded
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.index.words import FulltextIndex
+from rayft.graph.storage.schema import NODE
 from rayft.graph.storage.store import Root
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["IndexCheck"]
 
 # The number of entities or entries in one step, which then takes a few milliseconds.
 _STEP_ROWS = 512  # drawn: 2..16
+# In each step, up to this many terms of each property of this many entities are looked up.
+_SAMPLED_TERMS = 8
+_SAMPLED_ENTITIES = 16
+_NO_ID = 2**63 - 1
 
 
 class IndexCheck:
@@ -35,10 +51,31 @@ class IndexCheck:
 
     def step(self, root: Root) -> None:
         """Compare the next few entries. Raises ``CorruptionError``."""
-        if self._name not in root.ranges:  # the index has been dropped
+        index = root.schema.indexes.get(self._name)
+        if index is not None and self._name in root.ranges:
+            self._range_step(root, index)
+        elif isinstance(index, SearchIndex) and index.state == "ONLINE":
+            with suppress(DamagedSegmentError):  # the next step replaces the segment
+                self._search_step(root, index)
+        else:  # the index has been dropped, or is being built
             self.is_done = True
-            return
-        index = root.schema.indexes[self._name]
+
+    def _search_step(self, root: Root, index: SearchIndex) -> None:
+        start = self._next_id or 0
+        scan = root.scan_nodes if index.info.entity == NODE else root.scan_relationships
+        scans = [scan(label, start, _STEP_ROWS) for label in index.info.labels]
+        stop = min([end for _, end in scans if end is not None], default=_NO_ID)
+        ids = _indexable(root, index, joined_ids(ids[ids < stop] for ids, _ in scans))
+        parts = root.search_parts(index)
+        agrees = ids.tolist() == _ids_between(parts, start, stop)
+        sample = ids[:: len(ids) // _SAMPLED_ENTITIES + 1].tolist() if index.has_keys else []
+        if not (agrees and all(_has_terms(root, index, parts, owner) for owner in sample)):
+            index.is_wrong = True
+            FINDINGS.count += 1
+        self._next_id = stop
+        self.is_done = index.is_wrong or stop == _NO_ID
+
+    def _range_step(self, root: Root, index: Index) -> None:
         if self._next_id is None:
             agrees = self._entries_have_entities(root, index)
         else:
@@ -67,3 +104,41 @@ class IndexCheck:
                     return False
                 note_duplicate(entries, key)
         return True
+
+
+def _indexable(root: Root, index: SearchIndex, ids: IntArray) -> IntArray:
+    """Those of the ascending ``ids`` that have a value which the index takes."""
+    if not len(ids):
+        return ids
+    if isinstance(index, VectorIndex):
+        return joined_ids(owners for owners, _, _ in index.read(root, ids))
+    return ids[[key is not None for key in root.entry_keys(index, ids)]]
+
+
+def _ids_between(parts: Parts, start: int, stop: int) -> list[int]:
+    """The sorted ids of the live documents from ``start`` to before ``stop``."""
+    ids: list[int] = []
+    for part in parts:
+        if part.segment.first < stop and part.segment.last >= start:
+            low, high = part.segment.documents()[0].searchsorted([start, stop])
+            ids += part.ids(np.arange(low, high)).tolist()
+    return sorted(ids)
+
+
+def _has_terms(root: Root, index: SearchIndex, parts: Parts, owner: int) -> bool:
+    """Whether a search for the first terms of an entity finds its document."""
+    key: Any = root.entry_key(index, owner)
+    terms = [(0, key)]
+    if isinstance(index, FulltextIndex):
+        terms = [
+            (field, encoded(term))
+            for field, text in enumerate(key)
+            for term in index.terms(text)[:_SAMPLED_TERMS]
+        ]
+    for part in parts:
+        for place in part.places(np.array([owner])):
+            for field, term in terms:
+                postings = part.segment.postings(field, term)
+                if postings is None or place not in postings >> FREQUENCY_BITS:
+                    return False
+    return True

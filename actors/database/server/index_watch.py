@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
-from math import inf
 from typing import TYPE_CHECKING
 
 from rayft._lazy_modules import LazyModule
@@ -23,6 +22,7 @@ from rayft.graph.storage.index.range_building import FINDINGS
 from rayft.graph.storage.index.sorted_entries import Lineage
 from rayft.graph.storage.schema import NODE
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.index_upkeep import build_index
 
 if TYPE_CHECKING:
     from rayft.graph.storage import index_check
@@ -59,8 +59,9 @@ class IndexWatch:
         self._clock = clock
         self._save = save
         self._look_at = clock() + LOOK_SECONDS
-        self._checked_at: dict[ServerDatabase, float] = {}
-        self._waiting: dict[ServerDatabase, list[index_check.IndexCheck]] = {}
+        # These two have the numbers of databases, so that they keep no dropped graph alive.
+        self._checked_at: dict[int, float] = {}
+        self._waiting: dict[int, list[index_check.IndexCheck]] = {}
         self._is_checking = False
         self._findings = 0  # ``FINDINGS.count`` at the last repair
         self._rebuilt_at: dict[tuple[str, str], float] = {}  # by the names of database and index
@@ -82,17 +83,25 @@ class IndexWatch:
         return list(self._notes(now))
 
     def _repair(self, database: ServerDatabase, now: float) -> Iterator[Lineage]:
-        """Rebuild a database's wrong indexes. Yield those that were rebuilt, now or earlier."""
-        database.head.rebuild_wrong_indexes()
-        for name, entries in database.head.ranges.items():
+        """Rebuild a database's wrong indexes. Yield the lineages of the reported ones."""
+        head = database.head
+        head.rebuild_wrong_indexes()
+        for name, entries in head.ranges.items():
             if entries.lineage.duplicates and database.record.number >= 0:
                 self._duplicates.setdefault(database, [])
             if entries.lineage.is_rebuilt:
-                log.warning("a wrong index was built again", database=database.name, index=name)
-                self._rebuilt_at[database.name, name] = now
-                database.show_rebuilt_index()
-                self._save()
+                self._note_rebuild(database, name, now)
                 yield entries.lineage
+        for name in head.searches:
+            if (index := head.schema.indexes[name]).is_wrong:
+                head.schema = head.schema.replaced(build_index(head, index.info, hurried=True))
+                self._note_rebuild(database, name, now)
+
+    def _note_rebuild(self, database: ServerDatabase, name: str, now: float) -> None:
+        log.warning("a wrong index was built again", database=database.name, index=name)
+        self._rebuilt_at[database.name, name] = now
+        database.show_rebuilt_index()
+        self._save()
 
     def _notes(self, now: float) -> Iterator[str]:
         for (database_name, name), at in list(self._rebuilt_at.items()):
@@ -116,21 +125,22 @@ class IndexWatch:
             self._look_at = now + LOOK_SECONDS
             self._begin_checks(now)
         while self._waiting:
-            database, checks = next(iter(self._waiting.items()))
-            if checks and database.is_open and not database.dropped:
+            number, checks = next(iter(self._waiting.items()))
+            if checks and (database := self._databases.get(number)) and database.is_open:
                 self._is_checking = True
                 self._spawn("check", partial(self._check, database.view(), checks))
                 return
-            del self._waiting[database]
+            del self._waiting[number]
             if not checks:
-                self._checked_at[database] = now
+                self._checked_at[number] = now
 
     def _begin_checks(self, now: float) -> None:
         checked = self._checked_at.items()
-        self._checked_at = {database: at for database, at in checked if not database.dropped}
+        self._checked_at = {number: at for number, at in checked if now - at < PASS_SECONDS}
         for database in self._databases.open:
-            if now - self._checked_at.get(database, -inf) >= PASS_SECONDS:
-                self._waiting[database] = list(map(index_check.IndexCheck, database.head.ranges))
+            if database.record.number not in self._checked_at:
+                names = [*database.head.searches, *database.head.ranges]
+                self._waiting[database.record.number] = [index_check.IndexCheck(n) for n in names]
 
     def _check(self, root: Root, checks: list[index_check.IndexCheck]) -> None:
         """Take a few steps, in a thread of their own, since they may have to wait for the disk."""

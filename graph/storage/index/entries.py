@@ -43,6 +43,7 @@ class Index:
         "filled",
         "info",
         "is_stored",
+        "is_wrong",
         "lacks_memory",
         "single",
         "size",
@@ -60,6 +61,7 @@ class Index:
         self.failure: BaseException | None = None  # the error that stopped the population
         self.lacks_memory = False  # whether filling is paused for lack of memory
         self.is_stored = False  # whether the initial contents have been written to blocks
+        self.is_wrong = False  # whether a search index has disagreed with its graph
 
     # keys
 

@@ -11,6 +11,7 @@ import pytest
 
 from rayft.graph.branches.sharing import index_from
 from rayft.graph.cypher.codegen import ALWAYS
+from rayft.graph.storage import index_check
 from rayft.graph.storage.base.blocks import DirectoryReader, blocks_of
 from rayft.graph.storage.index import search_entries, segments
 from rayft.graph.storage.index.words import FulltextIndex
@@ -110,6 +111,7 @@ def index_blocks(top: bytes, store: BlockStore) -> list[bytes]:
 @pytest.mark.parametrize("seed", [0, pytest.param(1, marks=pytest.mark.extended)])
 def test_hits_and_scores_do_not_depend_on_the_history(seed: int, monkeypatch: Any) -> None:
     monkeypatch.setattr(search_entries, "_PENDING_MAX", (10, 1)[seed])
+    monkeypatch.setattr(index_check, "_STEP_ROWS", (7, 512)[seed])
     graph, rng, store, states = planted(3), Random(seed), BlockStore(), []
     for step in range(120):
         written = graph.fork() if rng.random() < 0.1 else graph
@@ -123,6 +125,11 @@ def test_hits_and_scores_do_not_depend_on_the_history(seed: int, monkeypatch: An
             states.append(written.root.fork())
     for root in (*states, graph.replayed()):
         assert answers(root) == answers(root, afresh=True)
+        for name in INDEXES:
+            check = index_check.IndexCheck(name)
+            while not check.is_done:
+                check.step(root)
+            assert not root.schema.indexes[name].is_wrong
     assert all(answers(graph.root))
 
 
