@@ -107,6 +107,22 @@ groups:
         annotations:
           summary: A trigger waits, fails or refuses writes, or expired data cannot be deleted.
           description: rayft status names the database and the cause.
+      - alert: RayftCertificateExpires
+        # A certificate is expiring in the last quarter of its life, and for 30 days at most.
+        expr: max by (job, namespace, cluster, server, certificate) (rayft_certificate_expiring) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The {{ $labels.certificate }} certificate of server {{ $labels.server }} expires soon, or has expired.
+          description: rayft status has the date and the remedy.
+      - alert: RayftSecretsNeedAttention
+        # Expiring certificates have the alert above.
+        expr: rayft_secret_problems > 0 unless ignoring (certificate) rayft_certificate_expiring == 1
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Server {{ $labels.server }} may not come back from a restart, because of its certificates or its token.
+          description: rayft status has the cause and the remedy.
       - alert: RayftMemoryFillsUp
         expr: rayft_data_memory_bytes / rayft_memory_limit_bytes > 0.6
         for: 10m

@@ -42,6 +42,7 @@ __all__ = [
     "Overloaded",
     "RayftError",
     "Restart",
+    "RolledBack",
     "ServerRemoved",
     "explain_disk_error",
     "for_python",
@@ -116,6 +117,10 @@ class EntryFailed(RayftError):
 
 class Restart(RayftError):
     """The server process must exit, so that a new one starts from the current files on disk."""
+
+
+class RolledBack(DirectoryRefused):
+    """The directory was put back to an earlier state, so its server must be replaced."""
 
 
 class ServerRemoved(DirectoryRefused):

@@ -69,6 +69,7 @@ __all__ = [
     "OLDEST",
     "OLDEST_PEER",
     "OLDEST_PEER_RELEASE",
+    "SIGHTINGS",
     "appendable",
     "installed_version",
     "outdated_text",
@@ -107,6 +108,9 @@ JOINED_PARTS = 9
 
 # From this format on, a registered function may have code for several versions of Python.
 CODE_FOR_EACH_PYTHON = 11
+
+# From this format on, a leader tells its followers its sightings (``server/rollbacks.py``).
+SIGHTINGS = 11
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -18,7 +18,7 @@ __all__ = ["check_no_database", "check_replaceable", "unfinished_name"]
 _SERVER_FILES = ("identity.json", "raft", "snapshots")
 _SERVER_NAME = re.compile(r"server_\d+")
 # Essential files that a database keeps beside its servers' directories.
-_BESIDE_SERVERS = re.compile(r"server_\d+\.keeper|rayft\.shared|auth_token")
+_BESIDE_SERVERS = re.compile(r"server_\d+\.keeper|rayft\.shared|auth_token(\.old)?|host_tls")
 # Names are truncated to this length, so that with their suffix they fit the 255 bytes of a file
 # name even at four bytes per character.
 _NAME_CHARACTERS_MAX = 56

@@ -284,6 +284,8 @@ def _print_status(
         click.echo("\n".join(["", *job_lines(jobs[:JOBS_SHOWN_MAX])]))
         if len(jobs) > JOBS_SHOWN_MAX:
             click.echo(f"rayft jobs lists {len(jobs) - JOBS_SHOWN_MAX:,} more.")
+    if whole["transitions"]:
+        click.echo("\n  ".join(["\nSecrets are being changed:", *whole["transitions"]]))
     if whole["problems"]:
         click.echo("\nNeeds attention:")
         for problem in whole["problems"]:

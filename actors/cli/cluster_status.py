@@ -98,6 +98,7 @@ class ClusterStatus:
     blocked: tuple[int, ...] = ()  # the servers to or from which messages are held up
     # The servers that get more work than they can do. They are healthy, so this is no problem.
     overloaded: tuple[int, ...] = ()
+    transitions: tuple[str, ...] = ()  # the unfinished changes of secrets, which are no problems
 
     @property
     def summary(self) -> str:
@@ -200,12 +201,15 @@ def status_of(
     )
     refused = used.get((leader, "refused_writes"), "")
     problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
+    problems += tuple(f"server {one}: {text}" for one, text in _texts(used, "secret_problems"))
+    transitions = (f"server {one} {text}" for one, text in _texts(used, "secret_transitions"))
     slow = tuple(row["id"] for row in members if _is_slow(row))
     blocked = tuple(row["id"] for row in members if _is_blocked(row))
     status = ClusterStatus(
         shown, leader, max(0, spare), problems, term, refused, slow=slow, blocked=blocked
     )
     status = replace(status, overloaded=tuple(s.id for s in shown if (s.id, "overload") in used))
+    status = replace(status, transitions=tuple(transitions))
     if leader is None or not current or not any(server.zone for server in shown):
         return status
     working = {server.id: server.zone for server in shown if server.id in current}
@@ -256,11 +260,17 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     whole["summary"] = f"There are {len(groups)} groups. {state} {future}"
     judged = [status.zone_tolerance for status in groups.values()]
     whole["zone_tolerance"] = asdict(worst_of(judged)) if any(judged) else None
+    whole["transitions"] = sorted({one for status in groups.values() for one in status.transitions})
     whole["groups"] = []
     for number, status in groups.items():
         summary = _sentences(status.state(f"group {number}"), status.zone_loss(f"group {number}"))
         whole["groups"].append({"group": number, **status.as_json(), "summary": summary})
     return whole
+
+
+def _texts(used: Mapping[tuple[Any, Any], Any], item: str) -> list[tuple[int, str]]:
+    """Each text of an item of SHOW STORAGE INFO that lists texts, with its server's id."""
+    return [(server, text) for server, name in used if name == item for text in used[server, name]]
 
 
 def _sentences(*texts: str) -> str:

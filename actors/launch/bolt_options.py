@@ -6,6 +6,7 @@ Where Memgraph has such a flag, it has the same name here.
 from __future__ import annotations
 
 import re
+import time
 from collections.abc import Mapping
 from typing import Any
 
@@ -180,12 +181,12 @@ def bolt_warnings(settings: BoltSettings) -> list[str]:
     """
     found = []
     if settings.certificate_file:
-        from rayft.actors.database.gateway.connections.certificates import (
-            CertificateFiles,  # imported only if TLS is used
-        )
+        from rayft.actors.base.certificates import bolt_certificate  # only if TLS is used
 
-        warning = CertificateFiles(settings.certificate_file, settings.key_file).warning
-        found += [warning] if warning else []
+        validity = bolt_certificate(settings.certificate_file, settings.key_file).loaded.validity
+        if validity.is_ending(now := time.time()):
+            expiry = validity.expiry_text(now)
+            found.append(f"the certificate in {settings.certificate_file} {expiry}")
     needed, allowed = descriptors_needed(settings.connections_max), hard_limit()
     if needed > allowed:
         found.append(

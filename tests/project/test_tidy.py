@@ -66,6 +66,7 @@ RAY_FILES = {
     "actors/database/server/server_process.py",
     "actors/launch/supervisor.py",
     "actors/launch/child.py",
+    "actors/launch/ray_renewal.py",
     "actors/database/server/reader_launcher.py",
     "actors/database/rpc/bridge.py",
     "actors/database/rpc/transport.py",

@@ -52,7 +52,10 @@ USES = {
     "the leases": ["tools/backup/leases.py"],
     "the last take-over": ["database/state_machine/restoring/restore_state.py"],
     "the expiry of tokens": [
-        "database/gateway/connections/certificates.py",
+        "base/certificates.py",
+        "database/server/server_process.py",
+        "launch/bolt_options.py",
+        "launch/ray_renewal.py",
         "database/gateway/security/tokens.py",
         "tools/client/bolt_connection.py",
     ],

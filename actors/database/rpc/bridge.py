@@ -32,17 +32,16 @@ from rayft._dataclasses import dataclass
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.dial import dial
 from rayft.actors.database.rpc.frames import (
-    CallerKind,
     FrameKind,
     FrameReader,
     Greeting,
     encode_frame,
 )
+from rayft.actors.database.rpc.host_secrets import accepted_tokens
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.ray_registry import ray_token
 from rayft.actors.platform.pickled_names import BETWEEN_SERVERS
 
-__all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secret"]
+__all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secrets"]
 
 
 #: The methods of servers and gateways that may be called.
@@ -75,9 +74,10 @@ CALLS_MAX = 10_000
 INTRODUCED_SECONDS_MAX = 30.0
 
 
-def bridge_secret() -> bytes:
-    """The secret of calls between Ray clusters, derived from the cluster's Ray token."""
-    return hmac.digest(ray_token().encode(), b"rayft: calls between Ray clusters", "sha256")
+def bridge_secrets() -> list[bytes]:
+    """The secrets of calls between Ray clusters: one for each token that this host accepts."""
+    purpose = b"rayft: calls between Ray clusters"
+    return [hmac.digest(token.encode(), purpose, "sha256") for token in accepted_tokens()]
 
 
 # --- The calling side -----------------------------------------------------------------------------
@@ -152,8 +152,10 @@ class _Line:
         return future
 
     def _run(self) -> None:
-        greeting = Greeting.new(CallerKind.BRIDGE, 0)
-        connection = dial([self._endpoint], bridge_secret(), greeting)
+        attempts = (
+            dial([self._endpoint], one, Greeting.of_bridge(one)) for one in bridge_secrets()
+        )
+        connection = next(filter(None, attempts), None)
         if connection is not None:
             with self._lock:
                 self._connection = connection

@@ -29,9 +29,8 @@ from rayft.actors.database.rpc.codec import encode_replies
 from rayft.actors.database.rpc.connection import (
     HAS_UNIX_SOCKETS,
     Connection,
-    Encryption,
+    accept_encryption,
     is_same_user,
-    is_tls_wanted,
     tune,
 )
 from rayft.actors.database.rpc.dial import dial
@@ -70,8 +69,8 @@ ACKNOWLEDGE_MESSAGES = 32
 # The limit on a gateway's unacknowledged replies. Further ones are reported to it as lost.
 UNREAD_BYTES_MAX = 32 * 2**20
 
-# The handler for connections from other Ray clusters, and the secret that authenticates them.
-Bridge = tuple[Callable[[Connection], None], bytes]
+# The handler for connections from other Ray clusters, and the secrets that are accepted for them.
+Bridge = tuple[Callable[[Connection], None], Callable[[], Sequence[bytes]]]
 
 _UNREADABLE = "a channel has received a malformed message"
 
@@ -334,11 +333,7 @@ class Channels:
         connection = None
         try:
             tune(accepted)
-            encryption = None
-            if is_tls_wanted() and accepted.family != getattr(socket, "AF_UNIX", None):
-                encryption = Encryption()
-                encryption.shake_hands(accepted)
-            connection = Connection(accepted, encryption)
+            connection = Connection(accepted, accept_encryption(accepted))
             greeting = self._identify(connection)
         except (HandshakeError, OSError) as error:
             self._tell_of_stranger(error)
@@ -376,7 +371,7 @@ class Channels:
         if greeting.caller is CallerKind.BRIDGE:
             if self._switchboard is None:
                 raise HandshakeError("calls from other Ray clusters are not accepted yet")
-            secret = self._switchboard[1]
+            secret = greeting.choose(self._switchboard[1]())
         answer = greeting.answer(secret)
         connection.send(answer)
         greeting.check(secret, answer, connection.receive_exactly(CONFIRMATION_BYTES))

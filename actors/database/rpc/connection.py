@@ -26,21 +26,24 @@ import struct
 import sys
 import threading
 from collections import deque
-from functools import cache
-from pathlib import Path
 
 from rayft.actors.base.addresses import parse_address
+from rayft.actors.base.certificates import HostCertificate
+from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.frames import HandshakeError
+from rayft.actors.database.rpc.host_secrets import allows_plaintext, certificate_files
+from rayft.actors.database.rpc.ray_registry import uses_tls
 
 __all__ = [
     "CONNECT_SECONDS_MAX",
     "HAS_UNIX_SOCKETS",
     "Connection",
     "Encryption",
+    "accept_encryption",
     "dialing_context",
+    "is_encrypted",
     "is_same_user",
-    "is_tls_wanted",
-    "listening_context",
+    "may_do_without_tls",
     "open_socket",
     "target_of",
     "tune",
@@ -63,6 +66,8 @@ BACKLOG_BYTES_MAX = 64 * 2**20
 WRITE_POLL_SECONDS = 1.0
 # The maximum size of an unauthenticated peer's TLS handshake.
 HANDSHAKE_BYTES_MAX = 64 * 1024
+# The first byte of a TLS handshake (RFC 8446, 5.1), with which no ``Greeting`` begins.
+_TLS_HANDSHAKE = b"\x16"
 
 
 # --- Endpoints ------------------------------------------------------------------------------------
@@ -129,32 +134,41 @@ def is_same_user(accepted: socket.socket) -> bool:
 # --- Encryption -----------------------------------------------------------------------------------
 
 
-def is_tls_wanted() -> bool:
-    """Whether Ray uses TLS between hosts."""
-    return os.environ.get("RAY_USE_TLS", "0").lower() in ("1", "true")
+def is_encrypted(family: int) -> bool:
+    """Whether this host uses TLS on sockets of that address family."""
+    return uses_tls() and family != getattr(socket, "AF_UNIX", None)
 
 
-@cache
-def listening_context() -> ssl.SSLContext:
-    """The TLS context for accepting channels, which requires a certificate of the cluster."""
-    return _context(ssl.PROTOCOL_TLS_SERVER)
+def may_do_without_tls(error: Exception) -> bool:
+    """Whether to dial again without TLS, after a TLS handshake has failed with ``error``.
+
+    A host without TLS just closes the connection. A refused certificate is never a reason, or the
+    operator would learn of it only when plaintext is forbidden on all hosts.
+    """
+    return isinstance(error, ConnectionResetError | BrokenPipeError) and allows_plaintext()
 
 
-@cache
+def accept_encryption(accepted: socket.socket) -> Encryption | None:
+    """Perform the listener's TLS handshake, if the connection needs one."""
+    if not is_encrypted(accepted.family):
+        return None
+    if allows_plaintext() and accepted.recv(1, socket.MSG_PEEK) != _TLS_HANDSHAKE:
+        return None
+    encryption = Encryption()
+    encryption.shake_hands(accepted)
+    return encryption
+
+
 def dialing_context() -> ssl.SSLContext:
     """The TLS context for opening channels, which also checks the peer's host name."""
-    return _context(ssl.PROTOCOL_TLS_CLIENT)
+    return _certificate().dialing
 
 
-def _context(protocol: ssl._SSLMethod) -> ssl.SSLContext:
-    context = ssl.SSLContext(protocol)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.verify_mode = ssl.CERT_REQUIRED
-    names = ("RAY_TLS_CA_CERT", "RAY_TLS_SERVER_CERT", "RAY_TLS_SERVER_KEY")
-    authority, certificate, key = (Path(os.environ[name]).expanduser() for name in names)
-    context.load_verify_locations(authority)
-    context.load_cert_chain(certificate, key)
-    return context
+def _certificate() -> HostCertificate:
+    try:
+        return certificate_files().loaded
+    except RayftError as error:
+        raise OSError(str(error)) from error
 
 
 class Encryption:
@@ -166,7 +180,7 @@ class Encryption:
     def __init__(self, host: str = "") -> None:
         """Set up TLS as a client of ``host``, or as the server if ``host`` is empty."""
         self._in, self._out = ssl.MemoryBIO(), ssl.MemoryBIO()
-        context = dialing_context() if host else listening_context()
+        context = dialing_context() if host else _certificate().listening
         self._tls = context.wrap_bio(
             self._in, self._out, server_side=not host, server_hostname=host or None
         )
@@ -192,8 +206,10 @@ class Encryption:
                 return
             data = opened.recv(RECEIVE_BYTES)
             came += len(data)
-            if not data or came > HANDSHAKE_BYTES_MAX:
-                raise HandshakeError("the other end does not speak TLS")
+            if not data:
+                raise ConnectionResetError("the other end does not speak TLS")
+            if came > HANDSHAKE_BYTES_MAX:
+                raise HandshakeError("the TLS handshake of the other end is too long")
             self._in.write(data)
 
     def encrypt(self, data: bytes) -> bytes:

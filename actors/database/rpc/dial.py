@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Sequence
 
 from rayft.actors.base.logs import log
@@ -10,7 +9,8 @@ from rayft.actors.database.rpc.connection import (
     CONNECT_SECONDS_MAX,
     Connection,
     Encryption,
-    is_tls_wanted,
+    is_encrypted,
+    may_do_without_tls,
     open_socket,
 )
 from rayft.actors.database.rpc.frames import ANSWER_BYTES, Greeting, HandshakeError
@@ -21,20 +21,30 @@ __all__ = ["dial"]
 def dial(endpoints: Sequence[str], secret: bytes, greeting: Greeting) -> Connection | None:
     """Connect to a server and authenticate it; None if that is not possible now."""
     for endpoint in endpoints:
-        opened = open_socket(endpoint)
-        if opened is None:
-            continue
-        try:
-            encryption = None
-            if is_tls_wanted() and opened.family != getattr(socket, "AF_UNIX", None):
-                encryption = Encryption(opened.getpeername()[0])
-                encryption.shake_hands(opened)
-            connection = Connection(opened, encryption)
-            connection.send(greeting.encode())
-            answer = connection.receive_exactly(ANSWER_BYTES, CONNECT_SECONDS_MAX)
-            connection.send(greeting.confirm(secret, answer))
+        if connection := _dial(endpoint, secret, greeting, tries_tls=True):
             return connection
-        except (HandshakeError, OSError) as error:
-            log.warning("no channel", endpoint=endpoint, error=str(error))
-            opened.close()
     return None
+
+
+def _dial(
+    endpoint: str, secret: bytes, greeting: Greeting, *, tries_tls: bool
+) -> Connection | None:
+    opened = open_socket(endpoint)
+    if opened is None:
+        return None
+    encryption = None
+    try:
+        if tries_tls and is_encrypted(opened.family):
+            encryption = Encryption(opened.getpeername()[0])
+            encryption.shake_hands(opened)
+        connection = Connection(opened, encryption)
+        connection.send(greeting.encode())
+        answer = connection.receive_exactly(ANSWER_BYTES, CONNECT_SECONDS_MAX)
+        connection.send(greeting.confirm(secret, answer))
+        return connection
+    except (HandshakeError, OSError) as error:
+        opened.close()
+        if encryption is not None and may_do_without_tls(error):
+            return _dial(endpoint, secret, greeting, tries_tls=False)
+        log.warning("no channel", endpoint=endpoint, error=str(error))
+        return None

@@ -11,6 +11,7 @@ A server accepts no message
 
 * from an older incarnation of a peer than the newest that it has heard of, so two incarnations of
   one server cannot both take part;
+* from a directory that may have been rolled back (``server/rollbacks.py``);
 * from a member of another cluster;
 * from a release before the last one (``formats.OLDEST_PEER``);
 * from another data directory than the one that belongs to the sender's id: a server whose disk was
@@ -61,6 +62,7 @@ class EnvelopeSealer:
         peers: directories remembered from earlier incarnations, by server id.
         on_met: makes (server id, directory) durable.
         newest: the format up to which this server reads and writes.
+        admits: whether to take messages of (server id, directory, incarnation).
     """
 
     def __init__(
@@ -73,7 +75,9 @@ class EnvelopeSealer:
         peers: Mapping[int, str] | None = None,
         on_met: Callable[[int, str], None] | None = None,
         newest: int = formats.NEWEST,
+        admits: Callable[[int, str, int], bool] = lambda *_: True,
     ) -> None:
+        self._admits = admits
         self.server_id = server_id
         self.incarnation = incarnation
         self.directory = directory
@@ -106,6 +110,10 @@ class EnvelopeSealer:
         """Set the cluster's id, once it is known."""
         self._cluster = bytes.fromhex(cluster_id)
         self._taken_heads, self._own_head = {}, self._new_head()
+
+    def check_again(self) -> None:
+        """Forget which headers were accepted, because ``admits`` has changed. Thread-safe."""
+        self._taken_heads = {}
 
     def set_members(self, directories: Mapping[int, str]) -> None:
         """Set the current members, as a map from server id to data directory id (or "")."""
@@ -244,6 +252,8 @@ class EnvelopeSealer:
         directory = _NO_DIRECTORY if name == bytes(_DIRECTORY_BYTES) else name.hex()
         if format < formats.OLDEST_PEER:
             refusals[sender] = f"runs a release before {formats.OLDEST_PEER_RELEASE}"
+            return 0
+        if not self._admits(sender, directory, incarnation):
             return 0
         if reason := self._objection(sender, incarnation, cluster, directory):
             refusals[sender] = reason

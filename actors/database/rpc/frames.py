@@ -21,7 +21,7 @@ from __future__ import annotations
 import hmac
 import secrets
 import struct
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum
 
 from rayft._dataclasses import dataclass
@@ -87,12 +87,23 @@ class Greeting:
 
     caller: CallerKind
     sender: int  # a server's id, or a gateway's key
-    stream: int  # a gateway's stream id; see ``message_order.OrderedSender``
+    stream: int  # a gateway's stream id; see ``message_order.OrderedSender``, and ``of_bridge``
     nonce: bytes
 
     @staticmethod
     def new(caller: CallerKind, sender: int, stream: int = 0) -> Greeting:
         return Greeting(caller, sender, stream, secrets.token_bytes(_NONCE_BYTES))
+
+    @staticmethod
+    def of_bridge(secret: bytes) -> Greeting:
+        """A greeting whose ``stream`` tells a listener with several secrets which one to prove."""
+        nonce = secrets.token_bytes(_NONCE_BYTES)
+        return Greeting(CallerKind.BRIDGE, 0, _hint(secret, nonce), nonce)
+
+    def choose(self, accepted: Sequence[bytes]) -> bytes:
+        """The secret that the dialer has hinted at, or else the last one."""
+        hinted = (secret for secret in accepted if _hint(secret, self.nonce) == self.stream)
+        return next(hinted, accepted[-1])
 
     def encode(self) -> bytes:
         return _GREETING.pack(_MAGIC, self.caller, self.sender, self.stream, self.nonce)
@@ -132,6 +143,10 @@ class Greeting:
 
     def _proof(self, secret: bytes, role: bytes, nonce: bytes) -> bytes:
         return hmac.digest(secret, role + self.encode() + nonce, "sha256")
+
+
+def _hint(secret: bytes, nonce: bytes) -> int:
+    return int.from_bytes(hmac.digest(secret, b"hint" + nonce, "sha256")[:8], "little")
 
 
 @dataclass(slots=True)

@@ -48,6 +48,7 @@ class Introduction:
     group: int = 0  # server: the number of its Raft group
     zone: str = ""  # server: see ``base/zones.py``
     installation: dict[str, str] = field(default_factory=dict, compare=False)  # server: versions
+    starts: tuple[tuple[int, str, int | None], ...] = ()  # server: see ``server/rollbacks.py``
 
     @property
     def name(self) -> str:

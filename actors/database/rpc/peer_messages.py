@@ -16,6 +16,7 @@ identifies its type::
     0xDB repair        MessagePack (``repair_messages.py``)
     0xDC views wanted  of each view: database i64, index u64
     0xDD health        MessagePack (``health/figures.py``)
+    0xDE sightings     MessagePack (``server/rollbacks.py``)
     0xDF parts         MessagePack (``part_notes.py``)
 
 Like all messages between servers, notes may be lost, duplicated or delayed, so requests are
@@ -25,7 +26,7 @@ retried.
 from __future__ import annotations
 
 import struct
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec import DecodeError, msgpack
 
@@ -47,15 +48,18 @@ __all__ = [
     "MemoryRoom",
     "Note",
     "SendNote",
+    "Sighting",
+    "Sightings",
     "ViewsWanted",
     "decode_note",
     "encode_note",
     "is_note",
+    "is_sightings",
 ]
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
-_HEALTH, _PARTS = 0xDD, 0xDF
+_HEALTH, _SIGHTINGS, _PARTS = range(0xDD, 0xE0)
 _PACKED_DECODERS: dict[int, msgpack.Decoder[Any]] = {
     _REPAIR: msgpack.Decoder(RepairNote),
     _HEALTH: msgpack.Decoder(HealthNote),
@@ -176,6 +180,23 @@ class ViewsWanted:
     views: tuple[tuple[int, int], ...]  # (database number, log index) pairs
 
 
+class Sighting(NamedTuple):
+    """A start of a data directory, and a committed index that was durable there by then."""
+
+    server_id: int
+    directory: str
+    incarnation: int
+    start_id: str
+    index: int
+
+
+@dataclass(frozen=True, slots=True)
+class Sightings:
+    """A note with what the sender has seen of servers, which may include the receiver."""
+
+    servers: tuple[Sighting, ...]
+
+
 Note = (
     DigestFound
     | ImageWanted
@@ -188,6 +209,7 @@ Note = (
     | Connected
     | KindWanted
     | ViewsWanted
+    | Sightings
     | RepairNote
     | PartNote
     | HealthNote
@@ -207,6 +229,10 @@ def is_note(data: bytes) -> bool:
     return _DIGEST <= data[0] <= _PARTS if data else False
 
 
+def is_sightings(data: bytes) -> bool:
+    return data[:1] == bytes((_SIGHTINGS,))
+
+
 def encode_note(note: Note) -> bytes:
     match note:
         case DigestFound():
@@ -220,6 +246,8 @@ def encode_note(note: Note) -> bytes:
             return bytes((_PARTS,)) + msgpack.encode(note)
         case Probe() | ProbeReply():
             return bytes((_HEALTH,)) + msgpack.encode(note)
+        case Sightings():
+            return bytes((_SIGHTINGS,)) + msgpack.encode(note.servers)
         case DiskRoom():
             return _DISK_FORM.pack(_DISK, note.free_bytes)
         case MemoryRoom():
@@ -270,6 +298,8 @@ def decode_note(data: bytes) -> Note:
             return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
         if data[0] == _VIEWS:
             return ViewsWanted(tuple(_VIEW_FORM.iter_unpack(data[1:])))
+        if data[0] == _SIGHTINGS:
+            return Sightings(msgpack.decode(data[1:], type=tuple[Sighting, ...]))
         if data[0] in _PACKED_DECODERS:
             note: Note = _PACKED_DECODERS[data[0]].decode(data[1:])
             return note

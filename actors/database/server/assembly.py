@@ -22,6 +22,7 @@ from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Diverged, Restart
+from rayft.actors.base.formats import SIGHTINGS
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.engine_factory import NewEngine
@@ -37,12 +38,23 @@ from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.readers.link import ReaderLauncher
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import EnvelopeSealer
-from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, SendNote
+from rayft.actors.database.rpc.peer_messages import (
+    Connected,
+    ImageWanted,
+    SendNote,
+    Sighting,
+    Sightings,
+    encode_note,
+)
 from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import EraseDeletedData, Request
 from rayft.actors.database.rpc.traffic import RAY_FETCH_ROUND_TRIPS, Traffic
-from rayft.actors.database.server.administration_server import Administrator, GatewayGone
+from rayft.actors.database.server.administration_server import (
+    Administrator,
+    GatewayGone,
+    PeerRefused,
+)
 from rayft.actors.database.server.dispatch import Dispatcher
 from rayft.actors.database.server.event_loop import RaftServer
 from rayft.actors.database.server.health_monitor import HealthMonitor, MonitorPorts, MonitorSettings
@@ -51,6 +63,7 @@ from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
 from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.upkeep import Upkeep
+from rayft.actors.database.server.rollbacks import RollbackGuard, Start
 from rayft.actors.database.server.scrubber import Scrubber
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.server.stall_detector import StallDetector, WritePulse
@@ -68,7 +81,7 @@ from rayft.actors.database.state_machine.without_graph.quarantine import (
 )
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine, WitnessReplica
 from rayft.actors.database.storage.damage import DamageError, Keeper
-from rayft.actors.database.storage.data_directory import ServerIdentity
+from rayft.actors.database.storage.data_directory import ServerIdentity, rolled_back_text
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.disk_probe import DiskProbe
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
@@ -186,6 +199,7 @@ class Assembly(Keeper):
         self._unheard_due = False  # set once per sweep, because finding silent members takes time
         self._reporting = threading.Lock()  # two threads may report damage at once
         self._repairer: Repairer | None = None  # None until the directory has been opened
+        self.rollbacks = RollbackGuard(directory.disk, directory.identity)
         self._build(inform, *self._open())
         self._repairer = self.upkeep.repairer
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
@@ -239,6 +253,11 @@ class Assembly(Keeper):
         ends = [(entry.index, entry.term) for entry in recovered.entries[-1:]]
         floor = recovered.floor.index, recovered.floor.term
         self._found_in_log = max([(mark.index, mark.term), floor, *ends])
+        if self._other_members() or not self.core.membership.voters:
+            is_whole = (self.core.log.last_term, self.core.last_index) >= recovered.floor
+            self.rollbacks.record_start(
+                self.new_id()[:16], self.core.last_index if is_whole else None
+            )
         log.info(
             "opened",
             directory=self.settings.directory,
@@ -534,6 +553,7 @@ class Assembly(Keeper):
             identity.directory,
             peers=identity.peers,
             on_met=self.directory.remember_peer,
+            admits=self.rollbacks.admits,
             newest=settings.newest_format,
         )
         self.sender.format_in_force = self.replica.format
@@ -560,6 +580,7 @@ class Assembly(Keeper):
             dismiss=self._around.dismiss,
             become=self._become,
             on_parts=self.relay.deliver,
+            on_sightings=self.rollbacks.hear,
             on_membership=self._share_machine,
             post=self.fleet.post,
         )
@@ -617,6 +638,25 @@ class Assembly(Keeper):
         """End the readers and close the log, after the server loop has stopped."""
         self.fleet.stop()
         self.log_thread.close()
+        self.rollbacks.save()
+
+    def check_start(
+        self, server_id: int, directory: str, incarnation: int, starts: Sequence[Start]
+    ) -> bytes:
+        """Check a peer's introduction for a rollback, before anything is sent to that peer.
+
+        Returns b"" if the peer may take part, or else a message with the evidence for that peer.
+        It has no envelope, because the peer may not take this server's envelopes yet.
+        """
+        if self.sender.is_stranger(server_id, directory):
+            return b""  # it is refused for that reason
+        seen = self.rollbacks.meet(server_id, directory, incarnation, starts)
+        self.sender.check_again()
+        if seen is None:
+            return b""
+        if self.rollbacks.is_certain(seen, incarnation, starts):
+            self.post(PeerRefused(server_id, rolled_back_text(server_id)))
+        return encode_note(Sightings((seen,)))
 
     def turn(self, run_step: RunStep) -> bool:
         """Run one step of each task queue that has work, handling Raft's events before each step.
@@ -708,6 +748,23 @@ class Assembly(Keeper):
         self.mailbox.requests.submit(self.mailbox.skip_missing)
         self._unheard_due = True
         self._tell_connected()
+        if self.rollbacks.claim_save(self._around.clock()):
+            self._around.spawn("sightings", self.rollbacks.save)
+
+    def _observe_members(self) -> None:
+        """As the leader, note how far each member has stored the committed log."""
+        status = self.core.status()
+        stored = {one.peer: one.match_index for one in status.progress}
+        stored[self.server_id] = status.persisted_index
+        durable = {server: min(index, status.commit_index) for server, index in stored.items()}
+        sightings = self.rollbacks.observe(durable)
+        if self.sender.common_format >= SIGHTINGS:
+            self._tell(self._send_sightings, sightings)
+
+    def _send_sightings(self, sightings: tuple[Sighting, ...]) -> None:
+        for seen in sightings:
+            if seen.server_id != self.server_id:
+                self.post(SendNote(seen.server_id, Sightings(sightings)))
 
     def _tell_connected(self) -> None:
         """Report to the leader which peers this server reaches, and its unapplied entries."""
@@ -717,7 +774,7 @@ class Assembly(Keeper):
             self.post(SendNote(leader, Connected(self._links.connected(), unapplied)))
 
     def _tell(self, tell: Callable[..., None], *news: Any) -> bool:
-        """Announce a value to the gateways if it has changed, and return whether it has."""
+        """Announce a value if it has changed, and return whether it has."""
         told = self._told  # ``announce_again`` may replace it meanwhile
         if is_new := told.get(tell) != news:
             told[tell] = news
@@ -735,6 +792,7 @@ class Assembly(Keeper):
             if self._unheard_due:
                 self._unheard_due = False
                 self._tell(self._around.tell_unheard, core.term, self.administrator.unheard)
+                self._observe_members()
         elif core.removed:
             self._around.removed()
 

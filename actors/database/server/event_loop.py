@@ -28,9 +28,12 @@ from rayft.actors.database.rpc.peer_messages import (
     KindWanted,
     Note,
     SendNote,
+    Sighting,
+    Sightings,
     decode_note,
     encode_note,
     is_note,
+    is_sightings,
 )
 from rayft.actors.database.rpc.traffic import Traffic, traffic_of
 from rayft.actors.database.server.administration_server import (
@@ -176,6 +179,7 @@ class RaftServer:
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
         on_parts: receives the messages about parts of parallel reads.
+        on_sightings: receives what a peer has seen of the servers' directories.
         on_membership: is called when the membership has changed.
         post: is called with the newly committed entries, before the core's output has any effect.
     """
@@ -193,6 +197,7 @@ class RaftServer:
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
         on_parts: Callable[[PartNote], None] = lambda note: None,
+        on_sightings: Callable[[Sequence[Sighting]], None] = lambda sightings: None,
         on_membership: Callable[[], object] = lambda: None,
         post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:
@@ -200,6 +205,7 @@ class RaftServer:
         self.unarchived = unarchived  # see ``committed_entries.unarchived_log``
         self._become, self._on_parts, self._post = become, on_parts, post
         self._on_membership = on_membership
+        self._on_sightings = on_sightings
         self._log = log
         self._machine = machine
         self._network = network
@@ -314,6 +320,9 @@ class RaftServer:
 
     def _from_peer(self, data: bytes) -> None:
         sender = self._sender.sender_of(data)
+        if not sender and is_sightings(data):  # see ``Assembly.check_start``
+            self._on_peer_note(sender, data)
+            return
         for encoded in self._sender.open(data, self.refused_peers):
             self._administrator.health.heard.add(sender)
             if is_note(encoded):
@@ -342,6 +351,8 @@ class RaftServer:
             self._on_parts(note)
         elif isinstance(note, HealthNote):
             self._administrator.health.on_note(sender, note, self._now_ms)
+        elif isinstance(note, Sightings):
+            self._on_sightings(note.servers)
         elif isinstance(note, Connected):
             self._administrator.connected(sender, note)
         else:

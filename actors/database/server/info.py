@@ -154,14 +154,14 @@ def storage_info(
     machine: StateMachine,
     directory: DataDirectory,
     fleet: Fleet,
-    times: Sequence[tuple[str, float]] = (),
+    further: Sequence[tuple[str, Any]] = (),
 ) -> Reply:
     """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
 
     The rows ``health``, ``refused_writes`` and ``refusal`` (its explanation) are omitted if empty,
     and so is ``overload``.
     A server without a graph shows no counts. The counts are those of the request's database;
-    ``system`` adds a summary of all databases. ``times`` are the measured times, as further items.
+    ``system`` adds a summary of all databases. ``further`` are more items, such as measured times.
     """
     replica, pool = machine.replica, machine.executor.memory
     load, reports = machine.executor.runtime.query_load(), [link.report for link in fleet.links]
@@ -202,7 +202,7 @@ def storage_info(
         ("stuck", len(machine.stuck())),
         *fleet.storage_items(),
         *machine.expiry.storage_items(),
-        *times,
+        *further,
     ]
     refused = machine.room.refused_writes()
     texts = {"refused_writes": refused, "refusal": refusal_text(refused), "health": machine.health}

@@ -35,6 +35,7 @@ from rayft.actors.base.errors import (
     EntryFailed,
     Outdated,
     Restart,
+    RolledBack,
     ServerRemoved,
 )
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
@@ -46,12 +47,13 @@ from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECOND
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
-from rayft.actors.database.rpc.bridge import Switchboard, bridge_secret
+from rayft.actors.database.rpc.bridge import Switchboard, bridge_secrets
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.envelope import lost_directory_text
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.pulse import Pulse
+from rayft.actors.database.rpc.ray_registry import uses_tls
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
@@ -71,6 +73,7 @@ from rayft.actors.database.server.info import (
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.pace import keep_pace
 from rayft.actors.database.server.reader_launcher import ActorLauncher
+from rayft.actors.database.server.secrets_watch import SecretsReport, SecretsWatch
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.server.warm_up import warm_up
@@ -117,6 +120,9 @@ class ServerProcess:
         self._turned_away: dict[int, Introduction] = {}
         self._refused_by: dict[int, str] = {}
         self._restart_wanted = threading.Event()
+        self._is_asked_to_stop = False
+        self._secrets_watch = SecretsWatch(settings.bolt_files)
+        self._secrets = SecretsReport(0.0)  # replaced at each sweep
         self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
 
     # --- start and stop ---------------------------------------------------
@@ -211,6 +217,7 @@ class ServerProcess:
             warm_up(stored, default, machine_bytes(), usable_cores(), time.monotonic)
 
     def _begin(self) -> None:
+        self._secrets = self._secrets_watch.report(time.time())
         self._query_threads.start()
         self._transport.start()
         self._actor = ray.get_runtime_context().current_actor
@@ -221,6 +228,10 @@ class ServerProcess:
         threading.Thread(target=self._housekeeping, name="housekeeping", daemon=True).start()
         pace = partial(keep_pace, self._assembly.health.host, self._stopping)
         threading.Thread(target=pace, name="pace", daemon=True).start()
+        if uses_tls():
+            # The switchboard calls this actor through Ray. An open call keeps that connection,
+            # which could not be made after Ray's certificate has expired.
+            self._actor.watch.remote()
         switchboard = Switchboard(
             self._actor,
             lambda: self._description() if self._incarnation else None,
@@ -229,7 +240,7 @@ class ServerProcess:
         )
         host = str(ray.util.get_node_ip_address())  # type: ignore[no-untyped-call]
         self._channels.listen(
-            host, self._settings.channel_port, (switchboard.serve, bridge_secret())
+            host, self._settings.channel_port, (switchboard.serve, bridge_secrets)
         )
         self._incarnation = self._directory.identity.incarnation
 
@@ -240,6 +251,7 @@ class ServerProcess:
         one election timeout each, because a busy follower may be slow to take over.
         """
         log.info("stopping", hand_over=hand_over)
+        self._is_asked_to_stop = True
         if hand_over:
             self._hand_over()
         if not self._stopping.is_set():  # else its threads may have ended
@@ -342,6 +354,12 @@ class ServerProcess:
                 self._refuse(newcomer, OUTDATED, text)
             return
         incarnation, directory = newcomer.incarnation, newcomer.directory
+        if evidence := self._assembly.check_start(
+            server_id, directory, incarnation, newcomer.starts
+        ):
+            with suppress(RayError):
+                newcomer.handle.deliver.remote(evidence)
+            return
         objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
         if not objection:
             if self._transport.meet(newcomer):
@@ -411,6 +429,7 @@ class ServerProcess:
             "pulse": self._pulse.path,
             "group": self._settings.group,
             "zone": self._settings.zone,
+            "starts": self._assembly.rollbacks.starts,
             "installation": installation(),
         }
 
@@ -434,6 +453,8 @@ class ServerProcess:
             server_status(self._assembly, self._refused_by),
             self._catalog_file.catalog,
         )
+        status["stopping"] = self._is_asked_to_stop or self._restart_wanted.is_set()
+        status["needs_restart"] = self._secrets.needs_restart
         return status | {"catalog": catalog.encode()} if catalog.version else status
 
     # ----------------------------------------------------------------- threads
@@ -442,6 +463,7 @@ class ServerProcess:
         while not self._stopping.wait(_seconds_to_sweep()):
             self._assembly.sweep()
             self._channels.sweep()
+            self._secrets = self._secrets_watch.report(time.time())
             if not self._settings.group:
                 self._follow_catalog()
             if not psutil.pid_exists(self._settings.supervisor_pid):
@@ -459,6 +481,9 @@ class ServerProcess:
         if isinstance(error, Restart | EntryFailed | Diverged):
             with suppress(DiskFailure):  # if this fails, the supervisor reports the server as dead
                 self._directory.note_restart(str(error))
+        if isinstance(error, RolledBack):
+            self._end(LOST, str(error))
+            return
         if isinstance(error, Restart):
             log.warning("starting again", reason=str(error))
             os._exit(EXIT_STATUS_RESTART)
@@ -514,7 +539,7 @@ class ServerProcess:
             machine,
             self._directory,
             self._assembly.fleet,
-            self._assembly.health.storage_items(),
+            [*self._assembly.health.storage_items(), *self._secrets.storage_items()],
         )
 
 

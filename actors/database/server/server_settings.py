@@ -41,3 +41,4 @@ class ServerSettings:
     # The limit up to which the lease grows between distant hosts; 0 if the lease is fixed.
     read_lease_max_ms: int = 0
     zone: str = ""  # see ``base/zones.py``
+    bolt_files: tuple[str, str] = ("", "")  # the gateway's certificate and key, for their expiry

@@ -46,6 +46,8 @@ from rayft.actors.database.state_machine.without_graph.quarantine import is_open
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.data_directory import (
     FORMAT_VERSION,
+    ROLLED_BACK_FILE,
+    STARTS_FILE,
     DataDirectory,
     ServerIdentity,
     check_in_place,
@@ -322,6 +324,8 @@ class Recovery:
         )
         disk.replace(_IDENTITY, identity.encode())
         note_failed_index(disk, 0)  # the new log uses the indexes of discarded entries again
+        for name in filter(root.exists, (STARTS_FILE, ROLLED_BACK_FILE)):
+            disk.rename(name, f"{plan.folder}/{name}")
         disk.remove(_PLAN)
         root.remove_folder(RECOVERING)
 

@@ -41,6 +41,7 @@ from rayft.actors.base.errors import (
     DirectoryRefused,
     DiskFailure,
     IdentityDamaged,
+    RolledBack,
     ServerRemoved,
 )
 from rayft.actors.base.open_directory import OpenDirectory
@@ -48,12 +49,16 @@ from rayft.actors.database.storage.disk import FileDisk, make_directories
 
 __all__ = [
     "FORMAT_VERSION",
+    "ROLLED_BACK_FILE",
+    "STARTS_FILE",
     "WITNESS_FORMAT_VERSION",
     "DataDirectory",
     "ServerIdentity",
     "check_in_place",
+    "check_not_rolled_back",
     "lock_holder",
     "removed_text",
+    "rolled_back_text",
 ]
 
 FORMAT_VERSION = 2
@@ -63,6 +68,9 @@ DIRECTORY_DIGITS = 16
 CLUSTER_DIGITS = 32
 
 _IDENTITY = "identity.json"
+# The files of ``server/rollbacks.py``.
+STARTS_FILE = "starts"
+ROLLED_BACK_FILE = "rolled-back"
 _LOCK = "lock"
 _HNSW_FOLDER = "neighbours"
 _HNSW_FILE = re.compile(r"[0-9a-f]{16}-\d+\.(graph|vectors|new|tmp)")
@@ -174,6 +182,7 @@ class DataDirectory:
                 raise DirectoryRefused(
                     f"A recovery of {path} was interrupted. Finish it: rayft recover {path}"
                 )
+            check_not_rolled_back(path, server_id)
             if found is not None:
                 _remove_hnsw_files(root)
             if found is not None and durable:
@@ -287,6 +296,24 @@ def removed_text(server_id: int, directory: Path | str) -> str:
         "never used, for example: rayft --server_id N --join (with an entry for N in the "
         "coordination file), and then ADD SERVER N AT 'host:rpc_port'."
     )
+
+
+def rolled_back_text(server_id: int) -> str:
+    """The error and remedy for a server whose directory has lost its newest state."""
+    return (
+        f"The data directory of server {server_id} is older than other servers have seen it: it "
+        "was restored from a snapshot or a copy, or its disk has lost synced writes. It must not "
+        "take part again, because its vote could undo acknowledged writes. Choose an id N that was "
+        "never used, start the server on an empty directory with rayft --server_id N --join, and "
+        f"run REPLACE SERVER {server_id} BY N AT 'host:rpc_port'. If no majority is left, run "
+        "rayft recover on the newest directory."
+    )
+
+
+def check_not_rolled_back(path: Path, server_id: int) -> None:
+    """Raise ``RolledBack`` if a directory was retired for that reason."""
+    if os.path.exists(path / ROLLED_BACK_FILE):
+        raise RolledBack(f"{path}: {rolled_back_text(server_id)}")
 
 
 def _unusable(path: Path, error: OSError) -> DirectoryRefused:

@@ -72,6 +72,7 @@ class Host:
         self.stalled_until_us = 0
         self.slow_sync_us = 0  # added to each sync
         self.damage = ""  # what was done to what the disk holds; the server may refuse to start
+        self.is_rolled_back = False  # otherwise a server that retires for that is a finding
         self.refused = ""  # why it does not start any more
         self.down = False  # stays down until somebody says otherwise
         self.starts = 0

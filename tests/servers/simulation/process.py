@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 from neo4j.time import DateTime
 
 from rayft.actors.base.addresses import ServerLocation
-from rayft.actors.base.errors import DiskFailure, Diverged, Restart
+from rayft.actors.base.errors import DiskFailure, Diverged, Restart, RolledBack
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.health.announcement import GroupHealth
 from rayft.actors.database.rpc.codec import encode_replies
@@ -306,6 +306,9 @@ class Process:
             self.host.lose_power("at " + str(error))
         elif isinstance(error, DiskFailure) or (isinstance(error, OSError) and error.errno == 5):
             self.host.die("disk failure")
+        elif isinstance(error, RolledBack) and self.host.is_rolled_back:
+            self.host.refused = str(error)
+            self.host.die("rolled back")
         elif isinstance(error, Restart):
             self.world.trace.count["restarts asked for"] += 1
             self.host.die(f"restart: {error}")
@@ -444,6 +447,10 @@ class Process:
         peer_format = other.assembly.settings.newest_format
         if assembly.sender.is_outdated(peer_format):
             raise SimulationFailure("correctness", "Format", f"server {server_id} is outdated")
+        starts = other.assembly.rollbacks.starts
+        if evidence := assembly.check_start(server_id, directory, life, starts):
+            self.world.network.carry(self.host.id, server_id, partial(other.deliver, evidence))
+            return
         objection = assembly.sender.objection(server_id, life, directory, identity.cluster_id)
         known = self.links.peers.get(server_id)
         if objection:

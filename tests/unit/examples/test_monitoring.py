@@ -71,6 +71,13 @@ def of_job(job, metric, *values, kind="backup"):
     return {f'rayft_job_{metric}{{{labels}, server="{n}"}}': one for n, one in enumerate(values)}
 
 
+SECRETS = {
+    **gauges("expiring", secret_problems="1x30"),
+    **gauges("unusable", secret_problems="1x30"),
+    **gauges("well", secret_problems="0x30"),
+    'rayft_certificate_expiring{job="expiring", server="1", certificate="host"}': "1x30",
+    'rayft_certificate_expiring{job="unusable", server="1", certificate="host"}': "0x30",
+}
 HUNG = {'rayft_member_hung{job="a", instance="1", server="3"}': "1x30"}
 GONE = dict.fromkeys(cluster("a", "VVV"), "1x3 stale")
 # Alert, series, and the jobs for which it fires after twenty minutes.
@@ -127,6 +134,8 @@ CASES = [
         gauges("a", overloaded_seconds="0+60x30") | gauges("b", overloaded_seconds="0x30"),
         ["a"],
     ),
+    ("RayftCertificateExpires", SECRETS, ["expiring"]),
+    ("RayftSecretsNeedAttention", SECRETS, ["unusable"]),
     ("RayftWorkIsStuck", gauges("a", stuck="0x10 1x20") | gauges("b", stuck="0x30"), ["a"]),
     (
         "RayftJobIsNotWorking",

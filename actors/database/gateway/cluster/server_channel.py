@@ -19,7 +19,8 @@ from rayft.actors.database.gateway.cluster.rounds import seconds_to_round
 from rayft.actors.database.rpc.connection import (
     CONNECT_SECONDS_MAX,
     dialing_context,
-    is_tls_wanted,
+    is_encrypted,
+    may_do_without_tls,
     target_of,
     tune,
 )
@@ -218,6 +219,17 @@ class ServerChannel:
         return None
 
     async def _connect_to(self, family: int, address: Any) -> _ChannelProtocol:
+        if is_encrypted(family):
+            try:
+                return await self._open(family, address, dialing_context())
+            except OSError as error:
+                if not may_do_without_tls(error):
+                    raise
+        return await self._open(family, address, None)
+
+    async def _open(
+        self, family: int, address: Any, tls: ssl.SSLContext | None
+    ) -> _ChannelProtocol:
         loop = asyncio.get_running_loop()
         opened = socket.socket(family, socket.SOCK_STREAM)
         try:
@@ -234,8 +246,8 @@ class ServerChannel:
                 self._found_local()
             else:
                 encryption: dict[str, Any] = {}
-                if is_tls_wanted():
-                    encryption = {"ssl": dialing_context(), "server_hostname": address[0]}
+                if tls is not None:
+                    encryption = {"ssl": tls, "server_hostname": address[0]}
                 _, protocol = await loop.create_connection(new_protocol, sock=opened, **encryption)
         except BaseException:
             opened.close()

@@ -21,10 +21,10 @@ from functools import partial
 from typing import Any, cast
 
 from rayft.actors.base import limits
+from rayft.actors.base.certificates import BoltCertificate, CertificateFiles, bolt_certificate
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
-from rayft.actors.database.gateway.connections.certificates import CertificateFiles
 from rayft.actors.database.gateway.connections.load_balancing import LoadBalancer
 
 __all__ = ["Listener", "has_body", "is_http"]
@@ -55,9 +55,9 @@ class Listener:
         self.plain = settings.plain
         self.admission = admission
         self.greet = greet
-        self.certificates: CertificateFiles | None = None
+        self.certificates: CertificateFiles[BoltCertificate] | None = None
         if settings.certificate_file:
-            self.certificates = CertificateFiles(settings.certificate_file, settings.key_file)
+            self.certificates = bolt_certificate(settings.certificate_file, settings.key_file)
         self.balancer: LoadBalancer | None = None
         self.sockets: list[socket.socket] = []
         self._ended: Counter[str] = Counter()
@@ -226,7 +226,7 @@ class _Arrival:
         if encrypted:
             assert self._listener.certificates is not None
             options = {
-                "ssl": self._listener.certificates.context,
+                "ssl": self._listener.certificates.loaded.context,
                 "ssl_handshake_timeout": limits.AUTHENTICATION_SECONDS_MAX,
                 "ssl_shutdown_timeout": TLS_CLOSE_SECONDS,
             }

@@ -114,6 +114,15 @@ _STORAGE = {
     ),
     "readers_lost": ("rayft_readers_lost", "Readers that have died since the server started"),
 }
+# The same for items that are lists, whose length is the metric.
+_COUNTED = {
+    "secret_problems": ("rayft_secret_problems", "Problems with the host's certificates or token"),
+    "secret_transitions": ("rayft_secret_transitions", "Unfinished changes of the host's secrets"),
+}
+_CERTIFICATES = (
+    ("rayft_certificate_expiry_timestamp_seconds", "When the certificate expires"),
+    ("rayft_certificate_expiring", "Whether the certificate should have been renewed by now"),
+)
 
 
 class _RequestHistogram(Collector):
@@ -181,6 +190,8 @@ class _ServerGauges:
             for what in ("nodes", "relationships")
         ]
         self._jobs = JobGauges(gauge)
+        self._certificates = [gauge(*names, "certificate") for names in _CERTIFICATES]
+        self._counted = {item: gauge(*names) for item, names in _COUNTED.items()}
 
     def add(self, facts: _Facts, labels: list[int]) -> None:
         (storage, raft, members, largest, ailments, jobs), home = facts, (self._home, *labels)
@@ -191,6 +202,7 @@ class _ServerGauges:
             self._term.labels(*home).set(raft[1])
             self._ails.labels(*home).set(any(item == "health" for _, item, _ in storage))
             self._refuses.labels(*home).set(any(item == "refused_writes" for _, item, _ in storage))
+            self._add_secrets({item: value for _, item, value in storage}, home)
         for _, item, value in storage:
             if item in self._storage:
                 self._storage[item].labels(*home).set(value)
@@ -207,6 +219,13 @@ class _ServerGauges:
             self._voter.labels(member["id"], *labels).set(member["role"] in _VOTERS)
             if member["lag"] is not None:
                 self._lag.labels(member["id"], *labels).set(member["lag"])
+
+    def _add_secrets(self, items: Mapping[str, Any], home: tuple[int, ...]) -> None:
+        for item, gauge in self._counted.items():
+            gauge.labels(*home).set(len(items.get(item, ())))
+        for kind, *values in items.get("certificates", ()):
+            for gauge, value in zip(self._certificates, values, strict=False):
+                gauge.labels(*home, kind).set(value)
 
 
 class Metrics:

@@ -13,7 +13,7 @@ from pkgutil import resolve_name
 import pytest
 import ray
 
-from rayft.actors.database.rpc.bridge import bridge_secret
+from rayft.actors.database.rpc.bridge import bridge_secrets
 from rayft.actors.launch import ray_node
 from rayft.actors.platform import quiet_agent, ray_patches
 
@@ -101,7 +101,7 @@ def test_without_tokens_old_files_of_tokens_do_not_keep_hosts_apart(
         found = set()
         for token in ("of one host", "of another"):
             (tmp_path / "token").write_text(token)
-            found.add(bridge_secret())
+            found.update(bridge_secrets())
         return found
 
     monkeypatch.delenv("RAY_AUTH_TOKEN", raising=False)

@@ -16,7 +16,7 @@ from rayft.actors.database.rpc.bridge import (
     RemoteActor,
     Switchboard,
     as_seen_from_afar,
-    bridge_secret,
+    bridge_secrets,
 )
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.dial import dial
@@ -65,7 +65,7 @@ def server(monkeypatch):
     known = Introduction("gateway", 1, 5, gateway, key=GATEWAY)
     channels = Channels(1, None, None, None)
     board = Switchboard(own, lambda: DESCRIBED, lambda: [known])
-    channels.listen("127.0.0.1", 0, (board.serve, bridge_secret()))
+    channels.listen("127.0.0.1", 0, (board.serve, bridge_secrets().copy))
     return channels.endpoints[0], own, gateway
 
 
@@ -104,7 +104,7 @@ def test_how_a_call_ends_is_told_apart(server):
 def test_who_does_not_know_the_token_is_not_heard(server, monkeypatch):
     endpoint, own, _ = server
     monkeypatch.setenv("RAY_AUTH_TOKEN", "of somebody else")
-    assert dial([endpoint], bridge_secret(), Greeting.new(CallerKind.BRIDGE, 0)) is None
+    assert dial([endpoint], bridge_secrets()[0], Greeting.new(CallerKind.BRIDGE, 0)) is None
     assert not own.heard
 
 
@@ -114,7 +114,7 @@ def test_who_does_not_know_the_token_is_not_heard(server, monkeypatch):
 )
 def test_only_plain_values_and_known_methods_are_taken(server, value):
     endpoint, own, _ = server
-    connection = dial([endpoint], bridge_secret(), Greeting.new(CallerKind.BRIDGE, 0))
+    connection = dial([endpoint], bridge_secrets()[0], Greeting.new(CallerKind.BRIDGE, 0))
     connection.send(encode_frame(FrameKind.CALL, 1, 0, pickle.dumps(value)))
     connection.receive()  # the answer, or the end of the connection
     connection.release()
@@ -125,11 +125,11 @@ def test_only_plain_values_and_known_methods_are_taken(server, value):
 def test_a_token_in_a_file(monkeypatch, tmp_path):
     token = secrets.token_hex(32)
     monkeypatch.setenv("RAY_AUTH_TOKEN", token)
-    expected = bridge_secret()
+    expected = bridge_secrets()[0]
     monkeypatch.delenv("RAY_AUTH_TOKEN")
     (tmp_path / "token").write_text(token + "\n")
     monkeypatch.setenv("RAY_AUTH_TOKEN_PATH", str(tmp_path / "token"))
-    assert bridge_secret() == expected
+    assert bridge_secrets()[0] == expected
 
 
 def test_every_method_that_another_host_calls_passes_the_bridge() -> None:

@@ -85,7 +85,7 @@ def free_port() -> int:
 
 
 @pytest.fixture
-def certificates(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+def certificates(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """As ``SECURITY.md`` says."""
     authority = trustme.CA()
     certificate = authority.issue_cert("127.0.0.1")
@@ -96,11 +96,6 @@ def certificates(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[No
     monkeypatch.setenv("RAY_TLS_CA_CERT", str(tmp_path / "ca.crt"))
     monkeypatch.setenv("RAY_TLS_SERVER_CERT", str(tmp_path / "host.crt"))
     monkeypatch.setenv("RAY_TLS_SERVER_KEY", str(tmp_path / "host.key"))
-    for context in (connection.listening_context, connection.dialing_context):
-        context.cache_clear()
-    yield
-    for context in (connection.listening_context, connection.dialing_context):
-        context.cache_clear()
 
 
 @pytest.fixture(params=["unix", "tcp", "tls"])
@@ -215,7 +210,7 @@ def test_a_wrong_secret_is_noticed_by_either_end(server: Server) -> None:
 
 
 def _encryption(opened: socket.socket) -> Encryption | None:
-    if not connection.is_tls_wanted():
+    if not connection.is_encrypted(opened.family):
         return None
     encryption = Encryption("127.0.0.1")
     encryption.shake_hands(opened)

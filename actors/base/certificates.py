@@ -1,0 +1,292 @@
+"""Loads a TLS certificate, reloads it when its files change, and says when it expires.
+
+After a reload, open connections keep their old context. If the new files are unusable (partly
+written, expired, or with a mismatched key), the old certificate stays in use.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import ssl
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, Generic, NamedTuple, NoReturn, TypeVar
+
+from rayft.actors.base.config import COMMAND_LINE, ConfigurationError
+from rayft.actors.base.logs import log
+
+__all__ = [
+    "BoltCertificate",
+    "CertificateFiles",
+    "HostCertificate",
+    "Validity",
+    "bolt_certificate",
+    "host_certificate",
+]
+
+# The operator is warned during this last part of a certificate's life. Tools usually renew one
+# when a third or a half is left, so a short-lived certificate that is being renewed never warns.
+NOTICE_FRACTION = 1 / 4
+NOTICE_SECONDS_MAX = 30 * 86_400
+# The size limit for certificate and key files.
+FILE_BYTES_MAX = 1 * 2**20
+# Unusable files are tried again at this interval, because they may only be dated ahead.
+RETRY_SECONDS = 5.0
+# The round trips that a TLS handshake takes at most.
+_HANDSHAKE_ROUNDS = 4
+
+_Loaded = TypeVar("_Loaded")
+
+
+class Validity(NamedTuple):
+    """The period in which a certificate is valid, in seconds since 1970."""
+
+    expires: float
+    begins: float
+
+    @property
+    def notice_seconds(self) -> float:
+        """How long before the expiry the operator is warned."""
+        return min((self.expires - self.begins) * NOTICE_FRACTION, NOTICE_SECONDS_MAX)
+
+    def is_ending(self, now: float) -> bool:
+        return self.expires - now < self.notice_seconds
+
+    def expiry_text(self, now: float) -> str:
+        return f"{'expired' if self.expires < now else 'expires'} on {_shown(self.expires)}"
+
+
+class BoltCertificate(NamedTuple):
+    """A gateway's certificate for its clients."""
+
+    context: ssl.SSLContext
+    validity: Validity
+
+
+class HostCertificate(NamedTuple):
+    """A host's certificate for both ends of connections, with the authorities that it trusts."""
+
+    listening: ssl.SSLContext
+    dialing: ssl.SSLContext
+    validity: Validity
+    authority: Validity  # of the issuer that expires first
+    trusted: str  # a digest of the trusted certificates
+    root_count: int  # the self-signed ones among them
+
+
+class _File(NamedTuple):
+    """A PEM file, and the setting that names it."""
+
+    source: str
+    setting: str
+    path: str
+
+    def refuse(self, message: str, remedy: str) -> NoReturn:
+        raise ConfigurationError(self.source, self.setting, message, remedy)
+
+
+class CertificateFiles(Generic[_Loaded]):
+    """The last usable contents of a certificate's files. Any thread may use it.
+
+    The constructor raises ``ConfigurationError`` if the files cannot be used.
+    """
+
+    def __init__(self, paths: Sequence[str], load: Callable[[], _Loaded]) -> None:
+        self._paths = paths
+        self._load = load
+        self._lock = threading.Lock()
+        self._seen = self._signature()
+        self._tried = self._seen
+        self._retry_at = 0.0
+        self.loaded = load()
+        self.problem = ""  # why the files cannot be used as they are now
+
+    def refresh(self, *, at_once: bool = False) -> None:
+        """Reload changed files, either ``at_once`` or if they were stable since the last call."""
+        with self._lock:
+            before = self._seen
+            self._seen = self._signature()
+            if self._seen != before and not at_once:
+                return
+            if self._seen != self._tried or (self.problem and time.monotonic() > self._retry_at):
+                self._reload()
+
+    def _reload(self) -> None:
+        self._tried = self._seen
+        self._retry_at = time.monotonic() + RETRY_SECONDS
+        try:
+            self.loaded = self._load()
+        except ConfigurationError as error:
+            problem = f"{error.message}: {error.remedy}"
+            if problem != self.problem:
+                log.error("a new certificate cannot be used; the old one stays", reason=problem)
+            self.problem = problem
+        else:
+            self.problem = ""
+            log.info("a new certificate is in use", file=self._paths[0])
+
+    def _signature(self) -> tuple[tuple[int, ...], ...]:
+        """A fingerprint of the files' status, which changes whenever they do. It follows links."""
+        statuses: list[tuple[int, ...]] = []
+        for path in self._paths:
+            try:
+                status = os.stat(path)
+            except OSError:
+                statuses.append((0,))
+            else:
+                statuses.append((status.st_ino, status.st_size, status.st_ctime_ns))
+        return tuple(statuses)
+
+
+def bolt_certificate(certificate: str, key: str) -> CertificateFiles[BoltCertificate]:
+    """Load a gateway's certificate. Raises ``ConfigurationError``."""
+    certificate_file = _File(COMMAND_LINE, "--bolt_cert_file", certificate)
+    key_file = _File(COMMAND_LINE, "--bolt_key_file", key)
+    return CertificateFiles((certificate, key), partial(_load_for_bolt, certificate_file, key_file))
+
+
+def host_certificate(paths: Sequence[str], address: str) -> CertificateFiles[HostCertificate]:
+    """Load a host's certificate, key and authorities. Raises ``ConfigurationError``.
+
+    The certificate must contain ``address``, unless that is empty.
+    """
+    certificate, key, authority = (_File("TLS between hosts", "", path) for path in paths)
+    return CertificateFiles(paths, partial(_load_for_host, certificate, key, authority, address))
+
+
+def _load_for_bolt(certificate: _File, key: _File) -> BoltCertificate:
+    chain = _current_chain(certificate)
+    validity = min([_validity(chain[0]), *_issuers(chain[0], chain)])
+    return BoltCertificate(_context(ssl.PROTOCOL_TLS_SERVER, certificate, key), validity)
+
+
+def _load_for_host(
+    certificate: _File, key: _File, authority: _File, address: str
+) -> HostCertificate:
+    chain = _current_chain(certificate)
+    trusted = _certificates(authority)
+    listening = _context(ssl.PROTOCOL_TLS_SERVER, certificate, key)
+    dialing = _context(ssl.PROTOCOL_TLS_CLIENT, certificate, key)
+    try:
+        for context in (listening, dialing):
+            context.verify_mode = ssl.CERT_REQUIRED
+            context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+            context.load_verify_locations(authority.path)
+        _connect_to_itself(listening, dialing, address)
+    except OSError as error:
+        reason = getattr(error, "verify_message", error)
+        certificate.refuse(
+            f"other hosts would refuse the certificate in {certificate.path} ({reason})",
+            f"issue one for this host's address, by a valid authority in {authority.path}",
+        )
+    validity = _validity(chain[0])
+    issuer = min(_issuers(chain[0], [*chain, *trusted]), default=validity)
+    digest = hashlib.sha256(b"".join(sorted({one.signature for one in trusted}))).hexdigest()
+    root_count = len({one for one in trusted if one.issuer == one.subject})
+    return HostCertificate(listening, dialing, validity, issuer, digest, root_count)
+
+
+def _connect_to_itself(listening: ssl.SSLContext, dialing: ssl.SSLContext, address: str) -> None:
+    """Perform a handshake in memory, which checks the files as another host would."""
+    up = ssl.MemoryBIO()
+    down = ssl.MemoryBIO()
+    dialing.check_hostname = bool(address)
+    client = dialing.wrap_bio(down, up, server_hostname=address or None)
+    dialing.check_hostname = True
+    server = listening.wrap_bio(up, down, server_side=True)
+    for end in (client, server) * _HANDSHAKE_ROUNDS:
+        with suppress(ssl.SSLWantReadError):
+            end.do_handshake()
+
+
+def _context(protocol: ssl._SSLMethod, certificate: _File, key: _File) -> ssl.SSLContext:
+    _read(key)
+    context = ssl.SSLContext(protocol)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.options |= ssl.OP_NO_RENEGOTIATION
+
+    def password() -> NoReturn:  # else OpenSSL asks for it on the terminal
+        remedy = "name a key without a password, in a file that only the database's user can read"
+        key.refuse(f"{key.path} is encrypted", remedy)
+
+    try:
+        context.load_cert_chain(certificate.path, key.path, password)
+    except OSError as error:
+        reason = getattr(error, "reason", "") or error
+        if reason == "KEY_VALUES_MISMATCH":
+            message = f"{key.path} is not the key of the certificate in {certificate.path}"
+            key.refuse(message, "name the key that this certificate was made for")
+        message = f"{certificate.path} and {key.path} cannot be used ({reason})"
+        remedy = "name a certificate, followed by those of its issuers, and its key, both in PEM"
+        certificate.refuse(message, remedy)
+    return context
+
+
+def _read(file: _File) -> bytes:
+    try:
+        with open(file.path, "rb") as opened:
+            data = opened.read(FILE_BYTES_MAX + 1)
+    except OSError as error:
+        message = f"{file.path} cannot be read: {error.strerror}"
+        file.refuse(message, "name a file that the user who starts the database can read")
+    if len(data) > FILE_BYTES_MAX or b"-----BEGIN" not in data:
+        file.refuse(f"{file.path} is not a PEM file", "name one that begins with -----BEGIN")
+    return data
+
+
+def _certificates(file: _File) -> list[Any]:
+    from cryptography import x509  # needed only where there is a certificate
+
+    try:
+        return list(x509.load_pem_x509_certificates(_read(file)))
+    except (ValueError, x509.InvalidVersion) as error:
+        message = f"{file.path} holds no certificate ({error})"
+        file.refuse(message, "name a file with a certificate in PEM")
+
+
+def _current_chain(file: _File) -> list[Any]:
+    """The certificates of a file, whose first one must be valid now."""
+    chain = _certificates(file)
+    validity = _validity(chain[0])
+    now = time.time()
+    if validity.expires < now:
+        file.refuse(f"the certificate in {file.path} {validity.expiry_text(now)}", "renew it")
+    if validity.begins > now:
+        message = f"the certificate in {file.path} is not valid before {_shown(validity.begins)}"
+        file.refuse(message, "wait, or correct this machine's clock")
+    return chain
+
+
+def _issuers(certificate: Any, candidates: Sequence[Any]) -> list[Validity]:
+    """The validity of each issuer above a certificate. Of a renewed issuer, the newest counts."""
+    path = [certificate]
+    while issuers := [one for one in candidates if _has_issued(one, path[-1])]:
+        newest = max(issuers, key=_validity)
+        if newest in path:
+            break
+        path.append(newest)
+    return [_validity(one) for one in path[1:]]
+
+
+def _has_issued(issuer: Any, certificate: Any) -> bool:
+    from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
+
+    try:
+        certificate.verify_directly_issued_by(issuer)
+    except (ValueError, TypeError, InvalidSignature, UnsupportedAlgorithm):
+        return False
+    return True
+
+
+def _validity(certificate: Any) -> Validity:
+    expires = certificate.not_valid_after_utc.timestamp()
+    return Validity(expires, certificate.not_valid_before_utc.timestamp())
+
+
+def _shown(seconds: float) -> str:
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M} UTC"

@@ -1,0 +1,132 @@
+"""Reports a host's certificates and changes of secrets, for ``rayft status`` and the metrics.
+
+A *problem* will lock the host or its clients out unless the operator acts. A *transition* is a step
+of a change that the operator has begun. Both are items of SHOW STORAGE INFO, which needs no leader.
+"""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Any
+
+from rayft._dataclasses import dataclass
+from rayft.actors.base.certificates import (
+    BoltCertificate,
+    CertificateFiles,
+    Validity,
+    bolt_certificate,
+)
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.rpc import host_secrets
+from rayft.actors.database.rpc.host_secrets import OLD_TOKEN_FILE, PLAINTEXT_FILE
+from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
+
+__all__ = ["SecretsReport", "SecretsWatch"]
+
+_RESTART = "run rayft restart --rolling"
+_LOCKED_OUT = "which would lock it out"
+# The name and the remedy for each kind of certificate.
+_CERTIFICATES = {
+    "bolt": ("its certificate for clients", "renew it"),
+    "host": ("its certificate for other hosts", "renew it"),
+    "authority": ("the authority of its certificate for other hosts", "change the authority"),
+    "ray": ("the certificate with which its Ray started", _RESTART),
+}
+
+
+@dataclass(slots=True)
+class SecretsReport:
+    """The state of a host's secrets at the time of day ``now``."""
+
+    now: float
+    # Of each certificate: its kind, its expiry in seconds since 1970, and whether that is near.
+    certificates: list[list[Any]] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    transitions: list[str] = field(default_factory=list)
+    needs_restart: bool = False  # see ``launch/ray_renewal.py``
+
+    def add(self, kind: str, validity: Validity, *, may_warn: bool = True) -> None:
+        is_ending = may_warn and validity.is_ending(self.now)
+        self.certificates.append([kind, int(validity.expires), is_ending])
+        if is_ending:
+            name, remedy = _CERTIFICATES[kind]
+            self.problems.append(f"{name} {validity.expiry_text(self.now)}: {remedy}")
+
+    def add_unusable(self, reason: object) -> None:
+        if text := " ".join(str(reason).split()):
+            self.problems.append(f"it could not start again: {text}")
+
+    def storage_items(self) -> list[tuple[str, Any]]:
+        items = {
+            "certificates": self.certificates,
+            "secret_problems": self.problems,
+            "secret_transitions": self.transitions,
+        }
+        return [(item, value) for item, value in items.items() if value]
+
+
+class SecretsWatch:
+    """Follows the files of a host's secrets. ``bolt_files`` are those of the gateway."""
+
+    def __init__(self, bolt_files: tuple[str, str]) -> None:
+        self._bolt_files = bolt_files
+        self._bolt: CertificateFiles[BoltCertificate] | None = None
+
+    def report(self, now: float) -> SecretsReport:
+        report = SecretsReport(now)
+        for check in (self._check_bolt, _check_token, _check_plaintext, _check_host):
+            try:
+                check(report)
+            except RayftError as error:
+                report.add_unusable(error)
+        return report
+
+    def _check_bolt(self, report: SecretsReport) -> None:
+        if all(self._bolt_files):
+            self._bolt = self._bolt or bolt_certificate(*self._bolt_files)
+            self._bolt.refresh()
+            report.add("bolt", self._bolt.loaded.validity)
+            report.add_unusable(self._bolt.problem)
+
+
+def _check_token(report: SecretsReport) -> None:
+    old = host_secrets.old_token()
+    if host_secrets.next_token() and old != ray_token().strip():
+        report.problems.append(
+            f"it takes another token at its next start, {_LOCKED_OUT}: put the present token into "
+            f"{OLD_TOKEN_FILE}"
+        )
+    elif old and old == ray_token().strip():
+        report.transitions.append("still uses the old token")
+    elif old:
+        report.transitions.append(f"also accepts the old token ({OLD_TOKEN_FILE})")
+
+
+def _check_plaintext(report: SecretsReport) -> None:
+    if host_secrets.allows_plaintext():
+        state = "also talks to hosts without TLS" if uses_tls() else "does not use TLS yet"
+        report.transitions.append(f"{state} ({PLAINTEXT_FILE})")
+    elif host_secrets.is_tls_next():
+        report.problems.append(
+            f"it requires TLS from its next start on, {_LOCKED_OUT}: create {PLAINTEXT_FILE}"
+        )
+
+
+def _check_host(report: SecretsReport) -> None:
+    if not (uses_tls() or host_secrets.is_tls_next()):
+        return
+    files = host_secrets.certificate_files()
+    current = files.loaded
+    report.add_unusable(files.problem)
+    report.add("host", current.validity)
+    report.add("authority", current.authority)
+    if current.root_count > 1:
+        report.transitions.append(f"trusts {current.root_count} certificate authorities")
+    if (of_ray := host_secrets.ray_certificate()) is None:
+        return
+    # The host restarts by itself when the notice begins. The operator hears if it has not.
+    is_late = of_ray.validity.expires - report.now < of_ray.validity.notice_seconds / 2
+    report.add("ray", of_ray.validity, may_warn=is_late and of_ray.is_superseded(current))
+    report.needs_restart = of_ray.needs_restart(files, report.now)
+    if of_ray.trusted != current.trusted:
+        report.problems.append(f"its Ray has not read the changed authorities: {_RESTART}")
