@@ -38,6 +38,7 @@ BANNED_EVERYWHERE = {"cloudpickle", "dill", "marshal", "pickle", "shelve"}
 BANNED_CALLS = {"eval", "exec", "yaml.load", "yaml.unsafe_load"}
 CODE_FROM_DATA: dict[str, str] = {
     "graph/cypher/codegen/source.py:exec": "the generator's own text; users' values are constants",
+    "actors/database/execution/function_health.py:pickle": "their imports, with placeholders",
     "actors/database/execution/user_code.py:cloudpickle": "users' functions, if an operator allows",
     "actors/platform/pickled_names.py:pickle": "users' functions, under the names of any release",
     "actors/database/rpc/bridge.py:pickle": "introductions and plain values, nothing else",
@@ -85,6 +86,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/cells/heap.py:threading": "threads share one string dictionary",
     "graph/storage/cells/value_codes.py:threading": "roots in several threads share one numbering",
     "graph/engine.py:threading": "threads share the caches of prepared statements",
+    "graph/storage/index/range_building.py:threading": "a lock, so that readers share one rebuild",
     "graph/storage/index/entries.py:threading": "roots used by several threads share indexes",
     "graph/storage/writes/index_upkeep.py:threading": "large indexes are filled beside the writes",
     "graph/values/values.py:uuid": "a UUID is a value; none is drawn there",
