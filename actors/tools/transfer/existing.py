@@ -44,7 +44,7 @@ from rayft.actors.tools.transfer.typed_lists import list_text
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
-from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule
+from rayft.graph.library.procedures.key_checks import KeyCheck, KeyRule, end_codes
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -286,9 +286,18 @@ class Existing:
         known: dict[Hashable, list[int]] = defaultdict(list)
         at_node: dict[int, list[int]] = defaultdict(list)
         ((*ids, maps),) = self._database.run(query, parameters)
-        is_own = self._created_relationships.contains(np.array(ids[0], np.int64))
+        stored_ids, *stored_ends = np.array(ids, np.int64)
+        # Python handles only the rows and relationships that have a counterpart with their ends.
+        sides = (own,) if batch.single else (0, 1)
+        row_codes = end_codes(batch.ends, sides)
+        stored_codes = end_codes(stored_ends, sides)
+        may_match = np.isin(stored_codes, row_codes)
+        may_match &= ~self._created_relationships.contains(stored_ids)
+        has_candidate = np.isin(row_codes, stored_codes[may_match])
+        batch = batch.take(has_candidate)
+        rows = rows[has_candidate]
         stored = zip(*ids, maps or repeat({}), strict=False)
-        for relationship, *ends, properties in compress(stored, (~is_own).tolist()):
+        for relationship, *ends, properties in compress(stored, may_match.tolist()):
             if match_by is not None or relationship not in self._taken:
                 known[*ends, _fingerprint(properties, match_by)].append(relationship)
                 at_node[ends[own]].append(relationship)

@@ -19,11 +19,12 @@ from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["OUTDATED", "KeyCheck", "KeyRule", "outdated", "within"]
+__all__ = ["OUTDATED", "KeyCheck", "KeyRule", "end_codes", "outdated", "within"]
 
 # Drivers must not retry this error: the same batch would fail again.
 OUTDATED: Final = "Neo.ClientError.Transaction.ImportOutdated"
 _PAGE_ROWS: Final = 4_096  # drawn: 1..16
+_MIXER: Final = 0x1E3779B97F4A7C15
 
 _Id = Annotated[int, msgspec.Meta(ge=0, le=2**62)]
 
@@ -59,13 +60,27 @@ class KeyCheck(msgspec.Struct, frozen=True):
         """Raise the error ``OUTDATED`` if a rival has the identity of a new row."""
         for rule in self.rules:
             wanted: set[Hashable] | None = None
-            for ids in self._unseen(call, rule):
+            for ids in self._candidates(call, rule, batch):
                 if not (rule.ends or rule.keys):
                     raise outdated()
                 if wanted is None:
                     wanted = set(self._new_identities(rule, batch))
                 if not wanted.isdisjoint(self._stored_identities(call, rule, ids)):
                     raise outdated()
+
+    def _candidates(self, call: Call, rule: KeyRule, batch: WriteSet) -> Iterator[IntArray]:
+        """Yield the unseen entities, except for relationships whose ends no new row has."""
+        codes = None
+        for ids in self._unseen(call, rule):
+            if rule.ends and not self.of_nodes:
+                if codes is None:
+                    steps = (step for step in batch if isinstance(step, CreateRelationships))
+                    parts = [end_codes((step.sources, step.targets), rule.ends) for step in steps]
+                    codes = np.sort(np.concatenate([ids[:0], *parts]))
+                stored = end_codes(call.root.relationship_ends(ids), rule.ends)
+                ids = ids[codes.searchsorted(stored) < codes.searchsorted(stored, "right")]
+            if len(ids):
+                yield ids
 
     def _unseen(self, call: Call, rule: KeyRule) -> Iterator[IntArray]:
         """Yield pages of the entities that other clients have created since the lookup."""
@@ -97,6 +112,12 @@ class KeyCheck(msgspec.Struct, frozen=True):
         ends = root.relationship_ends(ids)
         columns = [root.relationship_property(ids, key) for key in rule.keys]
         return _identities([ends[end] for end in rule.ends], columns)
+
+
+def end_codes(ends: Sequence[IntArray], sides: Sequence[int]) -> IntArray:
+    """Hash one or both ends of relationships. Equal ends give equal codes."""
+    codes: IntArray = ends[sides[0]].astype(np.int64) * _MIXER + ends[sides[-1]]
+    return codes
 
 
 def within(ids: IntArray, bounds: IntArray | Sequence[int]) -> BoolArray:
