@@ -246,6 +246,11 @@ class Coordination:
         """The ids of the servers with which a new cluster begins."""
         return tuple(m.server_id for m in self.members if m.server_id not in self.joining)
 
+    @property
+    def is_changed(self) -> bool:
+        """Whether the ids show that servers were removed, so that no new cluster can have them."""
+        return sorted(self.founders) != list(range(1, len(self.founders) + 1))
+
     def validate(self, file: str = "coordination") -> None:
         """Check every entry, then all of them together. Raises :class:`ConfigurationError`."""
         _check_cluster_size(file, len(self.members) - len(self.joining))
@@ -268,7 +273,7 @@ class Coordination:
                 raise ConfigurationError(file, _member_entry(position, member), message, remedy)
         missing = ", ".join(str(i) for i in range(1, size + 1) if i not in first_use)
         for position, member in enumerate(self.members, 1):
-            if member.server_id in self.joining:
+            if member.server_id in self.joining and not self.gaps:
                 if not max(self.founders) < member.server_id <= SERVER_ID_MAX:
                     message = f"a host that joins cannot have the id {member.server_id}"
                     higher = f"give it one from {max(self.founders) + 1} to {SERVER_ID_MAX}"

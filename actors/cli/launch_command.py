@@ -4,22 +4,20 @@ from __future__ import annotations
 
 import errno
 import os
-import shutil
 import signal
 import socket
 import sys
 import threading
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import field
 from enum import Enum, auto
 from functools import partial
-from math import inf
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from rayft._dataclasses import dataclass
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused, RayftError
-from rayft.actors.base.group_places import group_directories
 from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
@@ -27,6 +25,8 @@ from rayft.actors.launch.preflight import check_host
 from rayft.actors.platform.prctl import adopt_orphans
 
 if TYPE_CHECKING:
+    from rayft.actors.launch.head_watch import HeadWatch
+    from rayft.actors.launch.host_ray import HostRay
     from rayft.actors.launch.ray_node import RayNode
 
 __all__ = ["FAILURE_STATUS", "exit_at_once", "run_servers"]
@@ -37,16 +37,15 @@ NOTICE_SECONDS_MAX = 10.0
 FAILURE_STATUS = 1
 HEAD_POLL_SECONDS = 1.0
 START_END_SECONDS_MAX = 5.0
-# How long a starting host waits for Ray's head. The shorter timeout applies if the other hosts are
-# already running: this command is restarting, or its server is being added.
-HEAD_SECONDS = 30.0
-HEAD_SECONDS_AGAIN = 3.0
+# How long the head that a starting host has chosen may be silent.
+HEAD_SECONDS_MAX = 10.0
 STARTED_ANEW = "RAYFT_STARTED_ANEW"  # this variable holds the reason for a command's re-exec
+RAY_FAILURE = "RAYFT_RAY_FAILURE"  # this one says why the start before the re-exec has failed
 
 
 def run_servers(arguments: list[str]) -> None:
     """Run the servers that the flags describe, and exit when they have stopped."""
-    environment = dict(os.environ)
+    environment = {name: value for name, value in os.environ.items() if name != RAY_FAILURE}
     options = parse(arguments)
     plan = check(options)
     for warning in plan.warnings:
@@ -67,7 +66,7 @@ def run_servers(arguments: list[str]) -> None:
         if options.check_only:
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
             return
-        end = launch(plan, shutdown)
+        end = launch(plan, shutdown, partial(_start_apart, environment))
     except RayftError as error:
         if shutdown.ended_early:
             # The stop signal has also reached our child processes, which explains the error.
@@ -90,6 +89,12 @@ def _give_up_start() -> NoReturn:
     """Exit on a stop signal during startup, without waiting for Ray. No server has clients yet."""
     report("stopped")
     exit_at_once(0)
+
+
+def _start_apart(environment: dict[str, str], failure: str) -> NoReturn:
+    """Give up a start that Ray's head or its tables have spoiled, and begin a Ray of our own."""
+    report("starting anew ...")
+    _start_anew({**environment, STARTED_ANEW: End.RENEWAL.name, RAY_FAILURE: failure})
 
 
 def _start_anew(environment: dict[str, str]) -> NoReturn:
@@ -122,12 +127,11 @@ class End(Enum):
 
     STOPPED = auto()  # a stop was requested, or the servers were removed from their cluster
     LOST = auto()  # the server was refused, and must not rejoin in its current state
-    RENEWAL = auto()  # an operator has requested a restart
+    RENEWAL = auto()  # an operator has requested a restart, or the Ray node must be replaced
     RAY_NODE_DIED = auto()  # this host's Ray node has ended, and all of its actors with it
-    CUT_OFF = auto()  # an actor has died, and restarting it needs Ray's head, which is unreachable
 
 
-_ANEW = (End.RENEWAL, End.RAY_NODE_DIED, End.CUT_OFF)
+_ANEW = (End.RENEWAL, End.RAY_NODE_DIED)
 
 
 @dataclass(slots=True)
@@ -138,9 +142,10 @@ class Shutdown:
     stopped: threading.Event = field(default_factory=threading.Event)
     settled: threading.Event = field(default_factory=threading.Event)  # set when startup is over
     ended_early: bool = False  # a stop signal arrived during startup
+    cut_off: bool = False  # Ray's head is of no use, so calls that need it would not return
 
 
-def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
+def launch(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str], NoReturn]) -> End:
     """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again."""
     from rayft.actors.launch import ray_node
     from rayft.actors.platform import ray_patches
@@ -151,10 +156,9 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
         os.environ.setdefault("PYTHONMALLOC", "malloc")
     if embedded := _is_embedded(plan):
         ray_node.prepare_embedded()
+    elif plan.mode == "one":
+        ray_node.prepare_node(plan.durability_directory)
     ray_patches.on_sigterm_during_start(_give_up_start)
-    stopped = shutdown.stopped
-    node: ray_node.RayNode | None = None
-    end = End.STOPPED
     for server_id in plan.removed:
         report(f"server {server_id} was removed from the cluster, so it is not started")
     report("starting " + _how_many(plan) + " ...")
@@ -163,12 +167,23 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
     sys.stdout = open(os.devnull, "w", encoding="utf-8")  # noqa: SIM115
     try:
         if plan.mode == "one":
-            head = plan.coordination.members[0]
-            member = plan.servers[0].member
-            if (node := _start_node(plan, stopped)) is None:
-                return end
-            nodes = {member.server_id: node.node_id}
-        elif embedded:
+            end = _run_host(plan, shutdown, start_apart)
+        else:
+            end = _run_all(plan, shutdown, embedded=embedded)
+    finally:
+        shutdown.settled.set()
+    if end is End.RAY_NODE_DIED:
+        report("Ray has ended on this host")
+    report("starting anew ..." if end in _ANEW else "stopped")
+    return end
+
+
+def _run_all(plan: LaunchPlan, shutdown: Shutdown, *, embedded: bool) -> End:
+    """Run all servers, in an embedded Ray or on the user's Ray cluster."""
+    from rayft.actors.launch import ray_node
+
+    try:
+        if embedded:
             ray_node.start_embedded(len(plan.servers))
             here = ray_node.this_node()
             nodes = {s.member.server_id: here for s in plan.servers}
@@ -178,52 +193,74 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
             ray_node.connect_ray(address)
             nodes = {s.member.server_id: ray_node.node_of_host(s.member.host) for s in plan.servers}
         _on_signals(shutdown)  # Ray's start has replaced the handler of SIGTERM
-        if not stopped.is_set() and not _only_head(plan):
-            end = _supervise(plan, nodes, shutdown, node)
-        if node is not None and member == head and end is End.STOPPED and not stopped.is_set():
-            report(
-                f"server {member.server_id} was removed from the cluster. This command continues "
-                "as Ray's head for the other servers (Ctrl-C stops it)"
-            )
-            shutdown.settled.set()
-            while not stopped.wait(HEAD_POLL_SECONDS) and node.alive:
-                pass
-            end = End.STOPPED if stopped.is_set() else End.RAY_NODE_DIED
+        return End.STOPPED if shutdown.stopped.is_set() else _supervise(plan, nodes, shutdown, None)
     finally:
-        if end not in (End.RAY_NODE_DIED, End.CUT_OFF):
-            # If the Ray node has died or the head is unreachable, Ray would not answer this call.
+        ray_node.stop_ray()
+
+
+def _run_host(plan: LaunchPlan, shutdown: Shutdown, start_apart: Callable[[str], NoReturn]) -> End:
+    """Run this host's Ray node, and its one server."""
+    from rayft.actors.launch import ray_node
+    from rayft.actors.launch.host_ray import HostRay
+
+    member = plan.servers[0].member
+    stopped = shutdown.stopped
+    host = HostRay(plan, stopped, report)
+    failure = os.environ.get(RAY_FAILURE, "")
+    if not host.choose(is_restart=STARTED_ANEW in os.environ, failure=failure):
+        return End.STOPPED
+    if host.head is not None:
+        arguments = host.head, shutdown, start_apart
+        threading.Thread(target=_watch_start, args=arguments, daemon=True).start()
+    node: RayNode | None = None
+    end = End.STOPPED
+    try:
+        node = host.start()
+        _on_signals(shutdown)  # Ray's start has replaced the handler of SIGTERM
+        if not stopped.is_set() and not _is_removed(plan):
+            end = _supervise(plan, {member.server_id: node.node_id}, shutdown, node, host)
+        is_first = member == plan.coordination.members[0]
+        if is_first and node.is_head and end is End.STOPPED and not stopped.is_set():
+            end = _stay_as_head(member.server_id, node, shutdown)
+    except RayftError as error:
+        is_final = shutdown.settled.is_set() or shutdown.ended_early
+        if is_final or isinstance(error, DirectoryRefused) or not host.has_alternative:
+            raise
+        if node is not None and not isinstance(error.__cause__, TimeoutError):
+            raise  # Ray has started the actor, which has failed by itself
+        report(str(error))
+        if node is not None:
+            node.stop()
+        start_apart(f"its last start has failed ({str(error).splitlines()[-1].strip()})")
+    finally:
+        host.close()
+        is_cut_off = shutdown.cut_off or bool(host.head and host.head.look())
+        if end is not End.RAY_NODE_DIED and not is_cut_off:  # else Ray would not answer
             ray_node.stop_ray()
         if node is not None:
-            node.stop(politely=end is not End.CUT_OFF)
-        shutdown.settled.set()
-    if end is End.RAY_NODE_DIED:
-        report("Ray has ended on this host")
-    report("starting anew ..." if end in _ANEW else "stopped")
+            node.stop(politely=not is_cut_off)
     return end
 
 
-def _start_node(plan: LaunchPlan, stopped: threading.Event) -> RayNode | None:
-    """Start the Ray node of this host's one server. Returns None if stopped while it waits."""
-    from rayft.actors.launch import ray_node
+def _watch_start(
+    head: HeadWatch, shutdown: Shutdown, start_apart: Callable[[str], NoReturn]
+) -> None:
+    """Start anew if the head is lost during the start, since Ray would wait for it for ever."""
+    while not shutdown.settled.wait(HEAD_POLL_SECONDS) and not shutdown.stopped.is_set():
+        if head.look() > HEAD_SECONDS_MAX and not shutdown.settled.is_set():
+            start_apart("Ray's head was lost while this host joined it")
 
-    head, member = plan.coordination.members[0], plan.servers[0].member
-    directory = plan.servers[0].directory.parent / "ray"
-    if not ray_node.wait_for_own_address(member, stopped, report):
-        return None
-    patience = _patience_with_head(plan)
-    if member == head or (patience and ray_node.wait_for_head(head, stopped, report, patience)):
-        node = ray_node.RayNode.start(member, head, directory)
-    elif stopped.is_set():
-        return None
-    else:
-        report(
-            f"server {head.server_id}'s host does not answer: this host runs a Ray of its own. "
-            "When you restart this command, it joins the other host's Ray cluster again"
-        )
-        directory = directory.with_name("ray_apart")
-        shutil.rmtree(directory, ignore_errors=True)
-        node = ray_node.RayNode.start(member, member, directory)
-    return node
+
+def _stay_as_head(server_id: int, node: RayNode, shutdown: Shutdown) -> End:
+    """Keep the head of a removed server running, for the hosts that have joined it."""
+    report(
+        f"server {server_id} was removed from the cluster. This command continues "
+        "as Ray's head for the other servers (Ctrl-C stops it)"
+    )
+    shutdown.settled.set()
+    while not shutdown.stopped.wait(HEAD_POLL_SECONDS) and node.alive:
+        pass
+    return End.STOPPED if shutdown.stopped.is_set() else End.RAY_NODE_DIED
 
 
 def _is_embedded(plan: LaunchPlan) -> bool:
@@ -241,55 +278,26 @@ def _foreign_ray_warning(address: str | None) -> str:
     )
 
 
-def _patience_with_head(plan: LaunchPlan) -> float:
-    """Return how many seconds to wait for Ray's head before running without it; 0 for no wait.
-
-    The wait is unlimited for a server that needs the head to find its cluster: one that has never
-    met the cluster, or one of a single-machine cluster, which has no port for other hosts.
-    """
-    from rayft.actors.database.storage.data_directory import DataDirectory
-
-    server = plan.servers[0]
-    identity = DataDirectory.inspect(server.directory, server.member.server_id)
-    is_member = identity is not None and bool(identity.cluster_id)
-    is_member |= bool(group_directories(server.directory))
-    if not server.channel_port or not (is_member or server.joins):
-        return inf
-    if os.environ.get(STARTED_ANEW) == End.CUT_OFF.name:
-        # This command has just restarted itself after waiting for the head in vain.
-        return 0.0
-    # A host that the coordination file marks with "join" starts together with the founders.
-    is_listed = server.member.server_id in plan.coordination.joining
-    others_run = STARTED_ANEW in os.environ or (server.joins and not (is_member or is_listed))
-    return HEAD_SECONDS_AGAIN if others_run else HEAD_SECONDS
-
-
-def _only_head(plan: LaunchPlan) -> bool:
-    """Whether this host's server was removed, so that the host only serves as Ray's head."""
-    return plan.mode == "one" and _is_removed(plan)
-
-
 def _supervise(
-    plan: LaunchPlan, nodes: dict[int, str], shutdown: Shutdown, node: RayNode | None
+    plan: LaunchPlan,
+    nodes: dict[int, str],
+    shutdown: Shutdown,
+    node: RayNode | None,
+    host: HostRay | None = None,
 ) -> End:
     """Run the servers until ``shutdown.stopped`` is set or none is left."""
     from rayft.actors.launch import ray_node
-    from rayft.actors.launch.head_watch import HeadWatch
     from rayft.actors.launch.supervisor import Supervisor
 
     local = set(nodes.values()) == {ray_node.this_node()}
     ground = partial(getattr, node, "alive") if node is not None else lambda: True
-    head = None
-    if node is not None and not node.is_head and plan.servers[0].channel_port:
-        head = HeadWatch(ray_node.watched_head(plan.coordination.members[0]), shutdown.stopped)
-        head.start()
-    supervisor = Supervisor(plan, nodes, report, local=local, ground=ground, head=head)
+    supervisor = Supervisor(plan, nodes, report, local=local, ground=ground, host=host)
     supervisor.stopping = stopped = shutdown.stopped
     supervisor.start()
     shutdown.settled.set()
     if stopped.is_set():
         supervisor.stop()
-        return End.STOPPED
+        return End.RENEWAL if supervisor.renewal else End.STOPPED
     try:
         for server in plan.servers:
             bolt = f"{plan.bolt_address}:{server.bolt_port}"
@@ -319,8 +327,7 @@ def _supervise(
         if ground() and supervisor.serves:
             report("stopping ...")
             supervisor.stop()
-    if supervisor.cut_off:
-        return End.CUT_OFF
+    shutdown.cut_off = supervisor.cut_off
     if supervisor.renewal:
         return End.RENEWAL
     lost = [s for s, verdict in supervisor.verdicts.items() if verdict["kind"] != "removed"]

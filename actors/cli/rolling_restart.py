@@ -10,15 +10,20 @@ restarts when the previous one is back with a new ``incarnation`` and has reache
 index of that moment. A timeout aborts the procedure with a message; the other servers go on
 serving.
 
+A host joins only the Ray of a host with a lower id (``launch/head_choice.py``). So hosts that are in
+several Ray clusters restart in the order of their ids. If the leader comes back with a new Ray
+cluster, as after an upgrade of Python, the hosts with higher ids restart once more to join it.
+
 In a cluster of several groups, a host restarts all of its servers, and each must catch up.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Protocol
 
+from rayft.actors.base.host_report import HostReports, hosts_apart
 from rayft.actors.base.server_notes import ANSWERING, NoteKind, joined, notes_of_row, obstacles
 
 __all__ = ["MEMBERS", "ClusterPort", "NotHealthy", "restart_servers"]
@@ -42,6 +47,9 @@ class ClusterPort(Protocol):
 
         If the cluster has several groups, each row also has the key ``group``.
         """
+
+    def hosts(self) -> HostReports:
+        """Return the reports of the hosts that answer."""
 
     def restart(self, server_id: int) -> None:
         """Send RESTART SERVER. Raises an error if the cluster refuses it."""
@@ -74,9 +82,10 @@ def restart_servers(
     for warning in _slow_servers(rows):
         say(f"{warning}. Writes may be slow while another server restarts.")
     done: list[int] = []
-    for host in [server_id] if server_id else sorted(hosts, key=lambda one: (one in leaders, one)):
+    for host in [server_id] if server_id else _in_turn(cluster, hosts, leaders):
         before = [row for row in rows if row["id"] == host and row["role"] in MEMBERS]
-        say(f"server {host}: restarting" + _HANDING_OVER * (host in leaders))
+        leads = any(row["role"] == "leader" for row in before)
+        say(f"server {host}: restarting" + _HANDING_OVER * leads)
         cluster.restart(host)
         deadline = clock() + seconds
         problem = f"server {host} has not come back"
@@ -100,6 +109,17 @@ def restart_servers(
     leader = next(row for row in rows if row["role"] == "leader")
     leading = "Each group has a leader." if "group" in leader else f"Server {leader['id']} leads."
     say(f"{_done_text(done)} {leading}")
+
+
+def _in_turn(cluster: ClusterPort, hosts: set[int], leaders: set[int]) -> Iterator[int]:
+    """Yield each host when it is to restart."""
+    if hosts_apart(cluster.hosts()):
+        yield from sorted(hosts)
+        return
+    order = sorted(hosts, key=lambda host: (host in leaders, host))
+    yield from order
+    if order != sorted(hosts):
+        yield from sorted(hosts & hosts_apart(cluster.hosts()).keys())
 
 
 def _by_group(rows: Sequence[Row]) -> dict[str, list[Row]]:

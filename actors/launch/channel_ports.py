@@ -8,14 +8,13 @@ tries the ports that they announced earlier (``PeerPorts``).
 
 from __future__ import annotations
 
-import json
-import os
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
 from rayft.actors.base.config import PORT_MAX, Coordination, refuse_flag
+from rayft.actors.launch.hint_files import read_hints, write_hints
 from rayft.actors.launch.server_plan import ServerPlan
 
 __all__ = ["PeerPorts", "channel_port", "with_channel_ports"]
@@ -83,9 +82,8 @@ class PeerPorts:
         self._chosen = chosen
         self._ports: dict[int, int] = {}  # by server id
         if file is not None:
-            # Ignore a missing or damaged file, since the ports are only hints.
-            with suppress(OSError, ValueError, TypeError, AttributeError):
-                self._ports = {int(k): int(v) for k, v in json.loads(file.read_bytes()).items()}
+            with suppress(ValueError, TypeError):
+                self._ports = {int(k): int(v) for k, v in read_hints(file).items()}
 
     def candidates(self, rpc_port: int) -> set[int]:
         """The channel ports to try for a server with this RPC port.
@@ -101,10 +99,4 @@ class PeerPorts:
             return
         self._ports[server_id] = ports[-1]  # the endpoint for other hosts comes last
         if self._file is not None:
-            new = self._file.with_suffix(".new")
-            with suppress(OSError):  # a full disk must not prevent peer discovery
-                with new.open("w", encoding="utf-8") as output:
-                    json.dump(self._ports, output)
-                    output.flush()
-                    os.fsync(output.fileno())
-                new.replace(self._file)
+            write_hints(self._file, {str(key): port for key, port in self._ports.items()})

@@ -1,7 +1,7 @@
 """Discovers the servers and gateways that other ``rayft`` commands run on other hosts.
 
 Actors in the same Ray cluster are found by their names, ``kind-server_id-...``. A host may run a
-separate Ray, because Ray's head was down when it started. Such a host is contacted at its server's
+separate Ray, because it could not join ours at its start. Such a host is contacted at its server's
 channel port (``actors/database/rpc/bridge.py``). Both searches run at startup and then
 periodically; queries do not depend on them.
 """
@@ -24,7 +24,7 @@ from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_afar
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.launch.channel_ports import PeerPorts
 
-__all__ = ["Discovery"]
+__all__ = ["Discovery", "actor_names"]
 
 
 ANSWER_SECONDS_MAX = 5.0
@@ -87,13 +87,17 @@ class Discovery:
         if self._endpoint:
             self._find_apart(members, ask_ray=ask_ray)
 
-    def _named_servers(self) -> set[int]:
+    def _is_named(self, server: Introduction) -> bool:
+        """Whether this incarnation of a server was found in our Ray cluster."""
         with self._lock:
-            return {one.server_id for one in self._known.values() if one.kind == "server"}
+            return any(_life(one) == _life(server) for one in self._known.values())
 
     def _find_apart(self, members: Mapping[int, str], *, ask_ray: bool) -> None:
-        """Find the servers outside our Ray cluster, by probing their channel ports in parallel."""
-        there = self._named_servers() | {introduction.server_id for introduction in self._ours()}
+        """Find the servers outside our Ray cluster, by probing all channel ports in parallel.
+
+        Ray still lists the actors of a host that has lost power and come back with another Ray.
+        """
+        there = {introduction.server_id for introduction in self._ours()}
         asked = {}
         for server_id in set(members) - there:
             host, rpc_port = parse_address(members[server_id])
@@ -111,12 +115,15 @@ class Discovery:
     ) -> None:
         if not found or found[0].server_id != server_id:
             return  # the server has not started yet, or another server of that machine has the port
-        if ask_ray and server_id not in self._apart:
+        is_new = ("server", 0, found[0].incarnation) not in self._apart.get(server_id, {})
+        if ask_ray and is_new and not self._is_named(found[0]):
             # The server may have started in our Ray cluster since the search by name. Others keep
             # the first handle that they get, and would never call it through Ray.
             self._find_by_name()
-            if server_id in self._named_servers():
-                return
+        if self._is_named(found[0]):
+            with self._lock:
+                self._apart.pop(server_id, None)
+            return
         now = {
             (one.kind, one.group, one.key or one.incarnation): one
             for one in as_seen_from_afar(found, endpoint)
@@ -128,15 +135,8 @@ class Discovery:
             self._introduce(now[incarnation])
 
     def _find_by_name(self) -> None:
-        try:
-            names = {
-                str(n["name"])
-                for n in ray.util.list_named_actors(all_namespaces=True)
-                if n["namespace"] == "rayft"
-            }
-        except Exception as error:  # Ray's head is down, so keep the servers that are already known
-            log.info("cannot look for other servers", error=repr(error))
-            return
+        if (names := actor_names()) is None:
+            return  # keep the servers that are already known
         mine = {introduction.server_id for introduction in self._ours()}
         with self._lock:
             self._known = {n: i for n, i in self._known.items() if n in names}
@@ -183,6 +183,20 @@ class Discovery:
         self.tell(other, ours)
         for mine in ours:
             mine.handle.introduce.remote([other])
+
+
+def actor_names() -> set[str] | None:
+    """The names of the database's actors in this Ray cluster; None if its head does not answer."""
+    try:
+        actors = ray.util.list_named_actors(all_namespaces=True)
+    except Exception as error:  # Ray raises nothing more specific
+        log.info("cannot look for other servers", error=repr(error))
+        return None
+    return {str(actor["name"]) for actor in actors if actor["namespace"] == "rayft"}
+
+
+def _life(actor: Introduction) -> tuple[str, str, int]:
+    return actor.name, actor.directory, actor.incarnation
 
 
 def _is_of_others(name: str, mine: set[int]) -> bool:

@@ -1,9 +1,9 @@
 """Unregisters this host's earlier Ray nodes, which Ray's head still considers alive.
 
 The head never times nodes out (``ray_node.py``), so it still lists the node of a host that lost
-power. A restarting head sends each listed node, by address, the actors that it should keep. A
-rebooted host has the same address, so its new node would receive the dead node's empty list, and
-would kill its servers. To prevent that, earlier nodes are unregistered before a new one starts.
+power, and would place tasks there. A restarting head also sends each listed node, by address, the
+actors that it should keep. A new node with the same port would receive the dead node's empty list,
+and would kill its servers. So earlier nodes are unregistered before a new one starts.
 
 Ray has no API for that. We make the gRPC call by which a stopping node unregisters itself, on
 behalf of the dead node.
@@ -14,20 +14,26 @@ from __future__ import annotations
 from contextlib import closing
 from typing import Any
 
+from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.errors import RayftError
 
-__all__ = ["sign_off_former_nodes"]
+__all__ = ["node_name", "sign_off_former_nodes"]
 
 SECONDS_MAX = 10.0
 
 
+def node_name(host: str, port: int) -> str:
+    """The name of every Ray node of the server with this address and RPC port."""
+    return write_host_port(host, port)
+
+
 def sign_off_former_nodes(head: str, host: str, port: int) -> None:
-    """Unregister any Ray node at ``host``:``port`` from the Ray head at the address ``head``.
+    """Unregister the nodes of the server at ``host``:``port`` from the Ray head at ``head``.
 
     To be called before a node starts there.
 
     Raises:
-        RayftError: the head does not answer, or has another token.
+        RayftError: the head does not answer.
     """
     import grpc
     from ray._private.grpc_utils import init_grpc_channel
@@ -41,19 +47,12 @@ def sign_off_former_nodes(head: str, host: str, port: int) -> None:
             known = table.GetAllNodeInfo(messages.GetAllNodeInfoRequest(), timeout=SECONDS_MAX)
             for node in known.node_info_list:
                 place = node.node_manager_address, node.node_manager_port
-                if place != (host, port) or node.state != node.ALIVE:
+                is_ours = place == (host, port) or node.node_name == node_name(host, port)
+                if not is_ours or node.state != node.ALIVE:
                     continue
                 end = {"reason": "EXPECTED_TERMINATION", "reason_message": "its host starts anew"}
                 request = messages.UnregisterNodeRequest(node_id=node.node_id, node_death_info=end)
                 table.UnregisterNode(request, timeout=SECONDS_MAX)
         except grpc.RpcError as error:
-            if error.code() == grpc.StatusCode.UNAUTHENTICATED:
-                raise RayftError(
-                    f"Ray's head at {head} refuses this host's token. Copy ~/.ray/auth_token "
-                    "from the first server's host, and start this one again."
-                ) from error
             reason = f"{error.code().name}: {error.details()}"
-            raise RayftError(
-                f"Ray's head at {head} does not answer ({reason}). Check the first server's "
-                "host, and start this one again."
-            ) from error
+            raise RayftError(f"Ray's head at {head} does not answer ({reason})") from error

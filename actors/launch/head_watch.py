@@ -41,11 +41,6 @@ class HeadWatch:
         """Start probing periodically, in a thread that ends when ``stopped`` is set."""
         threading.Thread(target=self._keep_looking, name="head watch", daemon=True).start()
 
-    @property
-    def answered(self) -> bool:
-        """Whether Ray's head answered the last probe."""
-        return self._silent_since is None
-
     def answers_within(self, seconds: float) -> bool:
         """Wait for the head to answer. Returns False once it has been silent for ``seconds``."""
         while not self._stopped.is_set():

@@ -19,8 +19,8 @@ the same way.
 The coordination file lists the members of a *new* cluster. For an existing cluster, the Raft log
 defines them. So if all servers are on this machine, the data directories decide: servers that were
 added later are started too, and removed servers are not. An added server on its own host is started
-with ``--join``. The file then needs to list only that server and the first one, whose host is Ray's
-head.
+with ``--join``. The file then needs to list only that server and the one with the lowest id. Once a
+server's directory belongs to a cluster, it needs no ``--join``, and its file may have any ids.
 
 A cluster of ``rayft.open``, or of ``--servers`` other than three, begins with server 1 alone, whose
 directory records that. All other servers join that cluster. If they were founders, two of them with
@@ -60,6 +60,7 @@ from rayft.actors.base.config import (
 )
 from rayft.actors.base.errors import DirectoryRefused, IdentityDamaged
 from rayft.actors.base.formats import installed_version
+from rayft.actors.base.group_places import group_directories
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
 from rayft.actors.database.storage.data_directory import DataDirectory
@@ -70,9 +71,10 @@ from rayft.actors.launch.authentication_options import (
     read_authentication_options,
 )
 from rayft.actors.launch.bolt_options import BOLT_FLAGS, bolt_warnings, read_bolt_options
-from rayft.actors.launch.channel_ports import channel_port, with_channel_ports
+from rayft.actors.launch.channel_ports import PeerPorts, channel_port, with_channel_ports
 from rayft.actors.launch.flags import Flag, flags, read_directory, read_file, read_flags
 from rayft.actors.launch.help_page import GroupedHelp, program_name
+from rayft.actors.launch.hint_files import known_members
 from rayft.actors.launch.query_options import (
     QUERY_FLAGS,
     check_import_directory,
@@ -86,6 +88,7 @@ __all__ = [
     "LaunchOptions",
     "LaunchPlan",
     "check",
+    "is_member",
     "parse",
     "plan_launch",
     "read_options",
@@ -204,6 +207,15 @@ class LaunchPlan:
             address=join_host_port(host, rpc_port),
             channel_port=0 if is_loopback(host) else channel_port(rpc_port),
         )
+
+    def peer_ports(self) -> PeerPorts:
+        """Load the other hosts' channel ports, for a command that runs one server."""
+        server = self.servers[0]
+        if self.mode != "one" or not server.channel_port:
+            return PeerPorts()
+        is_chosen = server.channel_port != channel_port(server.member.rpc_port)
+        file = server.directory.with_suffix(".ports")
+        return PeerPorts(file, server.channel_port if is_chosen else 0)
 
     def validate(self) -> None:
         """Check that the servers' ports and directories do not collide.
@@ -496,7 +508,7 @@ def plan_launch(options: LaunchOptions) -> LaunchPlan:
         kept = (member for member in others if member.server_id in coordination.joining)
         coordination = Coordination((first, *kept), joining=coordination.joining)
     members = _members_to_start(options, coordination)
-    servers = _place(members, coordination.joining, options)
+    servers = _place(members, coordination.joining, replace(options, join=coordination.gaps))
     servers = with_channel_ports(servers, coordination, options.channel_port, _machine)
     # The servers of mode "all" may live on other hosts, whose directories cannot be seen from here.
     if mode == "one" or coordination.all_loopback:
@@ -539,8 +551,28 @@ def _cluster(options: LaunchOptions) -> tuple[Mode, Coordination, RaftConfig]:
     raft = SEED_RAFT if options.raft_config_file is None else load_raft(options.raft_config_file)
     if options.coordination_config_file is None:
         return "local-default", _local_cluster(options.port), raft
-    coordination = load_coordination(options.coordination_config_file, gaps=options.join)
-    return ("all" if options.server_id is None else "one"), coordination, raft
+    file = options.coordination_config_file
+    if options.server_id is None:
+        return "all", load_coordination(file), raft
+    directory = _directory_of(options.durability_directory, options.server_id)
+    if is_member(directory, options.server_id):
+        listed = load_coordination(file, gaps=True)
+        own = [one for one in known_members(directory) if one.server_id == options.server_id]
+        if own and listed.member(options.server_id) is None:
+            members = sorted((*listed.members, *own), key=lambda member: member.server_id)
+            return "one", replace(listed, members=tuple(members)), raft
+        if listed.is_changed:
+            return "one", listed, raft
+    return "one", load_coordination(file, gaps=options.join), raft
+
+
+def is_member(directory: Path, server_id: int) -> bool:
+    """Whether a data directory shows that its server has been part of a cluster."""
+    try:
+        identity = DataDirectory.inspect(directory, server_id)
+        return bool((identity and identity.cluster_id) or group_directories(directory))
+    except (DirectoryRefused, OSError):  # a later check explains what is wrong with it
+        return False
 
 
 def _begins_alone(options: LaunchOptions) -> bool:
@@ -597,7 +629,7 @@ def _members_to_start(options: LaunchOptions, coordination: Coordination) -> tup
 
 
 def _check_head(options: LaunchOptions, coordination: Coordination) -> None:
-    """Check that a joining server's file also lists the first server, which has Ray's head."""
+    """Check that a joining server's file also lists a server of the cluster."""
     if not options.join or len(coordination.members) > 1:
         return
     assert options.server_id is not None

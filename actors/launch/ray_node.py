@@ -26,8 +26,6 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping
-from dataclasses import replace
-from math import inf
 from pathlib import Path
 from typing import Any
 
@@ -36,9 +34,9 @@ from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import Member, host_key, is_loopback
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.socket_paths import socket_directory
-from rayft.actors.launch.former_nodes import sign_off_former_nodes
+from rayft.actors.launch.former_nodes import node_name, sign_off_former_nodes
 from rayft.actors.launch.preflight import check_room
-from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
+from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded
 from rayft.actors.platform import ray_patches
 from rayft.actors.platform.pickled_names import use_released_names
 from rayft.actors.platform.worker_start import JOB_FILE
@@ -47,17 +45,15 @@ __all__ = [
     "NAMESPACE",
     "RayNode",
     "address_of",
-    "answers",
     "connect_ray",
     "is_running",
     "node_of_host",
     "prepare_embedded",
+    "prepare_node",
     "start_embedded",
     "stop_ray",
     "this_node",
-    "wait_for_head",
     "wait_for_own_address",
-    "watched_head",
 ]
 
 NAMESPACE = "rayft"
@@ -71,6 +67,10 @@ WORKER_PATH = Path(__file__).with_name("worker_path")
 TIMED_OUT = "timed out during startup"  # part of Ray's error message
 # The longest path of a socket below Ray's temporary directory.
 _LONGEST_SOCKET = "session_2000-01-01_00-00-00_000000_4194304/sockets/workers_0123456789ab"
+# The free room below which the temporary directory counts as full, and the places used instead.
+TEMPORARY_BYTES_MIN = 16 * 2**20
+TEMPORARY_FILES_MIN = 200
+_SPARE_PLACES = (Path("/dev/shm"), Path("/var/tmp"))  # noqa: S108  # for a folder of our own
 # How long to wait until this host's name resolves to this host. DNS caches keep an old answer for a
 # while: in Kubernetes, 30 s in each cache.
 OWN_NAME_SECONDS_MAX = 300.0
@@ -129,6 +129,28 @@ _PATIENT = {
     "RAY_grpc_client_keepalive_time_ms": "2000",
     "RAY_grpc_client_keepalive_timeout_ms": "3000",
 }
+# A node regularly asks its head whether it is still listed, and otherwise ends with all its actors.
+# A head with empty tables or another token would so end the servers of all other hosts.
+_INDEPENDENT = {"RAY_raylet_liveness_self_check_interval_ms": f"{_NEVER}000"}
+# While its head is away, each process of Ray logs all its attempts to reach it.
+_SMALL_LOGS = {
+    "RAY_BACKEND_LOG_LEVEL": "error",
+    "RAY_ROTATION_MAX_BYTES": str(2**20),
+    "RAY_ROTATION_BACKUP_COUNT": "1",
+    "GRPC_VERBOSITY": "NONE",
+}
+
+
+def prepare_node(durability_directory: Path) -> None:
+    """Choose the token and the settings with which this host calls heads and starts its node.
+
+    Raises:
+        RayftError: a file for TLS is missing.
+    """
+    _check_tls(os.environ)
+    _set(_PATIENT | _SMALL_LOGS)
+    _ask_for_token()
+    choose_token(durability_directory)
 
 
 def prepare_embedded() -> None:
@@ -268,8 +290,8 @@ class _TooSlow(RayftError):
 class RayNode:
     """This host's Ray node, started as a child process for one server (``--server_id N``).
 
-    Server 1's host is Ray's head and its RPC port is the port of Ray's GCS; on the other hosts the
-    RPC port is that of Ray's node manager.
+    On a head, the server's RPC port is that of Ray's GCS. Another host's node manager takes a new
+    port at each start, so that no head mistakes it for a node in its tables and ends its actors.
     """
 
     process: subprocess.Popen[bytes]
@@ -278,32 +300,30 @@ class RayNode:
     is_head: bool = False
 
     @staticmethod
-    def start(member: Member, head: Member, gcs_directory: Path) -> RayNode:
+    def start(member: Member, head: Member, gcs_directory: Path, *, has_bridge: bool) -> RayNode:
         """Start the node, join it as a driver, and return when it is part of the cluster.
 
         Ray's startup times out after 30 s, which a busy host may exceed, so the start is retried.
+        With ``has_bridge``, the server works without the head, and the node outlives its tables.
 
         Raises:
             RayftError: the node did not start; the message includes the end of Ray's output.
         """
         for _ in range(NODE_START_TRIES - 1):
             try:
-                return RayNode._start(member, head, gcs_directory)
+                return RayNode._start(member, head, gcs_directory, has_bridge)
             except _TooSlow:
                 continue
-        return RayNode._start(member, head, gcs_directory)
+        return RayNode._start(member, head, gcs_directory, has_bridge)
 
     @staticmethod
-    def _start(member: Member, head: Member, gcs_directory: Path) -> RayNode:
-        _check_tls(os.environ)
-        _ask_for_token()
-        choose_token(gcs_directory.parent)
+    def _start(member: Member, head: Member, gcs_directory: Path, has_bridge: bool) -> RayNode:
         environment = {**_CALM, **os.environ, **_COMMON, **_PATIENT, **_WORKERS_ON_DEMAND}
         # Without this setting, a node on macOS cannot join a head.
         environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "1"
-        _set(_PATIENT)
+        environment |= _INDEPENDENT if has_bridge else {}
         mark = f"rayft_{uuid.uuid4().hex}"
-        place = socket_directory(len(f"/rayft-12345678/{_LONGEST_SOCKET}"))
+        place = _temporary_place()
         check_room(place)
         if member.server_id == head.server_id:
             gcs_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -331,7 +351,6 @@ class RayNode:
         node = RayNode(process, temporary, "", member.server_id == head.server_id)
         try:
             node._join(head, mark, output)
-            keep_token(gcs_directory.parent)
         except BaseException as error:
             if isinstance(error, _TooSlow) and is_running():  # the next try joins Ray again
                 stop_ray()
@@ -366,6 +385,16 @@ class RayNode:
     def alive(self) -> bool:
         """Whether the node runs. Ray stops the whole node if one of its processes dies."""
         return self.process.poll() is None
+
+    def directory_problem(self) -> str:
+        """What keeps the node from starting processes in its temporary directory, or ""."""
+        try:
+            (self.temporary / "job").stat()
+            if _has_room(self.temporary):
+                return ""
+        except OSError:
+            return f"Ray's files in {self.temporary} were deleted: restart this server"
+        return f"the temporary directory {self.temporary.parent} is full: make room there"
 
     def stop(self, *, politely: bool = True) -> None:
         """End the node and its processes. With ``politely``, it first unregisters at the head."""
@@ -432,42 +461,17 @@ def _can_bind(address: str) -> bool:
     return True
 
 
-def wait_for_head(head: Member, stopped: Any, report: Any, seconds: float = inf) -> bool:
-    """Wait until the head's port answers. Returns False if stopped or out of time."""
-    said = False
-    deadline = time.monotonic() + seconds
-    while not stopped.is_set():
-        if answers(head):
-            return True
-        if time.monotonic() > deadline:
-            return False
-        if not said:
-            report(
-                f"waiting for server {head.server_id} at {head.host}:{head.rpc_port}, whose "
-                f"host is Ray's head: start it there with --server_id {head.server_id}"
-            )
-            said = True
-        stopped.wait(0.5)
-    return False
+def _temporary_place() -> Path:
+    """Where a node keeps its sockets and logs: the temporary directory, unless that is full."""
+    usual = socket_directory(len(f"/rayft-12345678/{_LONGEST_SOCKET}"))
+    writable = (place for place in (usual, *_SPARE_PLACES) if os.access(place, os.W_OK))
+    return next(filter(_has_room, writable), usual)
 
 
-def watched_head(head: Member) -> Callable[[], bool]:
-    """Resolve the host name of Ray's head once, and return a function that probes that address.
-
-    Ray resolves the name only once. If the head comes back at another address, running nodes do not
-    find it, and it cannot create actors on their hosts.
-    """
-    known = replace(head, host=address_of(head.host))
-    return lambda: answers(known)
-
-
-def answers(head: Member) -> bool:
-    """Whether somebody listens at the port of Ray's head."""
-    try:
-        with socket.create_connection((address_of(head.host), head.rpc_port), timeout=1):
-            return True
-    except (OSError, RayftError):
-        return False
+def _has_room(directory: Path) -> bool:
+    usage = os.statvfs(directory)
+    has_inodes = not usage.f_files or usage.f_favail >= TEMPORARY_FILES_MIN
+    return has_inodes and usage.f_bavail * usage.f_frsize >= TEMPORARY_BYTES_MIN
 
 
 def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[str]:
@@ -481,6 +485,7 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
         "--disable-usage-stats",
         "--include-log-monitor=false",
         f"--node-ip-address={address_of(member.host)}",
+        f"--node-name={node_name(address_of(member.host), member.rpc_port)}",
         f"--temp-dir={temporary}",
         "--num-cpus=1",
         f"--object-store-memory={OBJECT_STORE_BYTES}",
@@ -496,7 +501,8 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
         # An unpatched Ray starts a Ray Client server, and exits if that server's port is taken.
         own.append(f"--ray-client-server-port={_free_port()}")
         return [*command, "--head", f"--port={member.rpc_port}", *own]
-    return [*command, f"--address={_gcs_address(head)}", f"--node-manager-port={member.rpc_port}"]
+    port = member.rpc_port if is_loopback(member.host) else 0
+    return [*command, f"--address={_gcs_address(head)}", f"--node-manager-port={port}"]
 
 
 def _free_port() -> int:

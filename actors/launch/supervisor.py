@@ -26,12 +26,12 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 from typing import Any
 
 import ray
-from ray.exceptions import GetTimeoutError, RayError
+from ray.exceptions import GetTimeoutError, RayError, RayTaskError
 
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import parse_address, write_host_port
@@ -54,11 +54,10 @@ from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.catalog_file import stored_catalog
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
-from rayft.actors.launch.channel_ports import PeerPorts, channel_port
 from rayft.actors.launch.child import Child, process_of
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.group_plans import group_plans
-from rayft.actors.launch.head_watch import HeadWatch
+from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.options import LaunchPlan
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
 from rayft.actors.launch.server_plan import ServerPlan
@@ -71,10 +70,9 @@ __all__ = ["Supervisor"]
 # Before it stops, a server transfers its leadership, finishes queued work, and may take a snapshot.
 SERVER_STOP_SECONDS_MAX = 30.0
 GATEWAY_STOP_SECONDS_MAX = 10.0
-# The shorter timeout for stopping a gateway on a host that is cut off from Ray's head. The host
-# must restart soon: the gateway's clients may be waiting for a majority that needs this host's
-# server.
-GATEWAY_STOP_SECONDS_MAX_CUT_OFF = 2.0
+# The shorter timeout on a host that restarts to get its dead server back. The gateway's clients may
+# be waiting for a majority that needs this server.
+GATEWAY_STOP_SECONDS_MAX_URGENT = 2.0
 # The timeout for joining background threads, which wait for a gateway to stop or for other servers.
 BACKGROUND_SECONDS_MAX = 15.0
 # After this time the command reports readiness, even if a further group's server is still starting.
@@ -113,7 +111,7 @@ class Supervisor:
         report: prints a line for the operator.
         local: whether the servers run on this host (then they end when this process does).
         ground: returns whether this host's Ray node is running.
-        head: monitors Ray's head if it is on another host. Actors cannot start without the head.
+        host: the Ray of this host, if the command runs one server.
     """
 
     def __init__(
@@ -124,14 +122,17 @@ class Supervisor:
         *,
         local: bool,
         ground: Callable[[], bool] = lambda: True,
-        head: HeadWatch | None = None,
+        host: HostRay | None = None,
     ) -> None:
         self._plan = plan
         self._nodes = nodes
         self._report = report
         self._pid = os.getpid() if local else 0
         self._ground = ground
-        self._head = head
+        self._host = host
+        self._head = host.head if host else None  # actors cannot start without Ray's head
+        self._newest_actor = ""  # the name of the last child that was created
+        self._host_report: dict[str, str] = {}  # as last sent to the servers
         self._servers: dict[int, Child] = {}
         self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
         # The servers outside the first Raft group, by (server id, group).
@@ -141,7 +142,7 @@ class Supervisor:
         self._hosts = {server.member.server_id: server for server in plan.servers}
         self._catalog = NO_GROUPS  # the newest catalog of Raft groups among this command's hosts
         self._neighbours = Discovery(
-            self._introductions, report, _endpoint_of(plan), _ports_of(plan)
+            self._introductions, report, _endpoint_of(plan), plan.peer_ports()
         )
         members = plan.coordination.members
         # Each server's host:rpc_port: from the coordination file at first, later from the Raft log.
@@ -162,8 +163,7 @@ class Supervisor:
         # Server id -> why that server has stopped permanently.
         self.verdicts: dict[int, dict[str, str]] = {}
         self.renewal = False  # whether the whole command is to be restarted
-        # A restart is needed, because a child has died while Ray's head is down.
-        self.cut_off = False
+        self.cut_off = False  # whether the command stops while Ray's head is of no use
         self._lock = threading.Lock()
         # Additional gateway processes start one at a time. Otherwise a starting server would queue
         # behind them in Ray.
@@ -248,6 +248,7 @@ class Supervisor:
             self._kill_stalled_gateways(time.monotonic())
             leader = self._report_leader(leader)
             self.report_notice()
+            self._report_host()
             if not self._search:
                 self._start_wanted(leader[0])
 
@@ -301,6 +302,7 @@ class Supervisor:
         neither shuts Ray down nor waits for pending calls, which would take minutes.
         """
         self.stopping.set()
+        self.cut_off = self.cut_off or bool(self._head and self._head.look())
         self._end_children()
         if self.cut_off:
             return
@@ -322,7 +324,8 @@ class Supervisor:
             self._further.clear()
             self._servers.clear()
             self._gateways.clear()
-        patience = GATEWAY_STOP_SECONDS_MAX_CUT_OFF if self.cut_off else GATEWAY_STOP_SECONDS_MAX
+        is_urgent = self.renewal and not servers
+        patience = GATEWAY_STOP_SECONDS_MAX_URGENT if is_urgent else GATEWAY_STOP_SECONDS_MAX
         _end(servers, gateways, politely=self._search, gateway_seconds=patience)
 
     def _in_background(self, work: Callable[..., None], *arguments: Any) -> None:
@@ -457,8 +460,10 @@ class Supervisor:
                 self._in_background(self._make_again, self._new_gateway, sibling, 0.0)
 
     def _placement(self, kind: str, server_id: int, group: int = 0) -> dict[str, Any]:
+        name = f"{kind}-{server_id}-{time.time_ns()}" + (f"-{group}" if group else "")
+        self._newest_actor = name
         return {
-            "name": f"{kind}-{server_id}-{time.time_ns()}" + (f"-{group}" if group else ""),
+            "name": name,
             "max_restarts": 0,
             # Ray's task events are not needed here, and cost a tenth of each call.
             "enable_task_events": False,
@@ -513,10 +518,22 @@ class Supervisor:
                 self._hosts[plan.member.server_id] = plan
             else:
                 self._gateways[plan.member.server_id, plan.process] = child
+        self._report_host(again=True)
         known += self._neighbours.known()
         handle.introduce.remote([*known, introduction])
         for other in known:
             self._neighbours.tell(other, [introduction])
+
+    def _report_host(self, *, again: bool = False) -> None:
+        """Send the servers the report about their host, if it has changed or with ``again``."""
+        if self._host is None:
+            return
+        report = self._host.facts() | {"newest_actor": self._newest_actor}
+        if again or report != self._host_report:
+            self._host_report = report
+            for server in (one for one in self._introductions() if one.kind == "server"):
+                with suppress(RayError):
+                    server.handle.report_host.remote(report)
 
     # ----------------------------------------------------------------- replacing
 
@@ -608,7 +625,7 @@ class Supervisor:
     ) -> None:
         attempt = 0
         while not self.stopping.wait(wait) and self._is_wanted(plan):
-            if self._search and not self._reaches_head(maker == self._new_server):
+            if not self._can_create(maker == self._new_server):
                 return
             if plan.process and (plan.member.server_id, 0) not in self._gateways:
                 # The first gateway process starts first, since clients wait for it.
@@ -624,26 +641,33 @@ class Supervisor:
                 wait = BACKOFF_SECONDS[min(attempt + 1, len(BACKOFF_SECONDS) - 1)]
                 if not self.stopping.is_set():
                     self._report(f"{error}")
+                if self._host and _is_rays_fault(error) and not (plan.group or plan.process):
+                    self._renew_node("Ray does not start processes any more")
                 if plan.group and isinstance(error, ServerRemoved):
                     return
             except Exception as error:
                 log.exception("cannot start a child", exc_info=error)
                 wait = BACKOFF_SECONDS[-1]
 
-    def _reaches_head(self, for_server: bool) -> bool:
-        """Wait for Ray's head. If it stays down, request a restart without it, and return False.
+    def _can_create(self, for_server: bool) -> bool:
+        """Wait until Ray can create an actor. If it cannot, request a restart, and return False.
 
         That restart stops everything on this host. So if only a gateway is missing, the head gets
         more time: clients can use another gateway meanwhile.
         """
         seconds = HEAD_SECONDS_MAX if for_server else HEAD_SECONDS_MAX_FOR_GATEWAY
-        if self._head is None or self._head.answers_within(seconds):
-            return True
+        if self._head is not None and not self._head.answers_within(seconds):
+            self._renew_node("Ray's head is lost, and nothing can be started here without it")
+        elif self._host and self._deaths and (problem := self._host.node_problem()):
+            self._renew_node(problem)
+        return not self.stopping.is_set()
+
+    def _renew_node(self, reason: str) -> None:
+        """Have the command start anew, with a new Ray node."""
         if not self.stopping.is_set():
-            self._report("Ray's head does not answer, and nothing can be started here without it")
-            self.cut_off = True
+            self._report(reason)
+            self.renewal = True
             self.stopping.set()
-        return False
 
     # ----------------------------------------------------------------- restarting
 
@@ -795,7 +819,7 @@ class Supervisor:
             else:
                 return
             self._neighbours.find(
-                self._all_places(), ask_ray=self._head is None or self._head.answered
+                self._all_places(), ask_ray=self._head is None or not self._head.look()
             )
             for plan in self._plan.servers:
                 status = self._status(plan.member.server_id)
@@ -825,6 +849,8 @@ class Supervisor:
                 for server_id, _, address in status["members"]
             } | status["wanted"]
             self._places = {server_id: address for server_id, address in places.items() if address}
+            if self._host is not None:
+                self._host.note_members(self._places)
 
     def _report_refusals(self, server_id: int, refused_by: dict[int, str]) -> None:
         """Report, once each, the reasons why other servers refuse one of ours."""
@@ -844,6 +870,11 @@ def _first_reply(call: Any) -> Any:
             f"Ray did not start its process within {limits.ACTOR_START_SECONDS_MAX:g} s."
             " The host may be overloaded or short of memory. Check that, and start again."
         ) from None
+
+
+def _is_rays_fault(error: RayftError) -> bool:
+    """Whether an actor did not start for another reason than an error of its own code."""
+    return isinstance(error.__cause__, RayError) and not isinstance(error.__cause__, RayTaskError)
 
 
 def _reason(error: RayError) -> str:
@@ -868,16 +899,6 @@ def _endpoint_of(plan: LaunchPlan) -> str:
     if plan.mode != "one" or not server.channel_port:
         return ""
     return "tcp:" + write_host_port(ray_node.address_of(server.member.host), server.channel_port)
-
-
-def _ports_of(plan: LaunchPlan) -> PeerPorts:
-    """Load the other hosts' channel ports, for a command that runs one server."""
-    if not _endpoint_of(plan):
-        return PeerPorts()
-    server = plan.servers[0]
-    chosen = server.channel_port != channel_port(server.member.rpc_port)
-    file = plan.durability_directory / f"server_{server.member.server_id}.ports"
-    return PeerPorts(file, server.channel_port if chosen else 0)
 
 
 def _end(

@@ -5,30 +5,25 @@ reach. A trailing comment marks our single line, which is removed when the serve
 purpose (``rayft stop``, ``ray stop``, ``ray down``), not when the host shuts down. ``examples/``
 has a unit for those who prefer systemd.
 
-Cron runs a script that is stored beside the data. The script restores the environment in which
-``start`` was called, except for the terminal's variables. Cron would not set these variables, which
-enable TLS between hosts, for example. They do not fit into the 998 characters of a crontab line.
+Cron runs the script of the last start (``last_start.py``), whose variables would not fit into the
+998 characters of a crontab line.
 """
 
 from __future__ import annotations
 
-import os
 import shlex
 import shutil
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from rayft.actors.cli.subcommand import PROGRAM
+from rayft.actors.cli.deployment.last_start import BOOT_SCRIPT, save_start
 
-__all__ = ["FLAG", "forget", "remember"]
+__all__ = ["FLAG", "boot_directory", "forget", "remember"]
 
 FLAG = "--at-boot"
 _MARK = "# memgraph_ha start --at-boot"  # must match the lines that earlier releases wrote
 _SECONDS_MAX = 10.0
-# Variables that are not saved, because they describe the login, the shell, or a run of "ray up".
-_PASSING = {"_", "OLDPWD", "PWD", "SHLVL", "TERM", "XDG_RUNTIME_DIR", "XDG_SESSION_ID"}
-_PASSING_BEGINNINGS = ("SSH_", "DBUS_", "BASH_FUNC_", "RAY_HEAD_IP", "RAY_OVERRIDE_")
 
 
 def remember(arguments: Sequence[str], directory: Path) -> str:
@@ -38,27 +33,22 @@ def remember(arguments: Sequence[str], directory: Path) -> str:
     """
     if shutil.which("crontab") is None:
         return "there is no crontab on this host"
-    script = directory / "at_boot.sh"
-    words = [*PROGRAM, "start", FLAG, *arguments]
-    lines = [f"cd {shlex.quote(os.getcwd())} || exit", *_variables(), f"exec {shlex.join(words)}"]
+    script = directory / BOOT_SCRIPT
     try:
-        directory.mkdir(mode=0o700, parents=True, exist_ok=True)
-        new = script.with_suffix(f".{os.getpid()}")
-        with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
-            file.write("\n".join(["#!/bin/sh", *lines, ""]))
-        os.replace(new, script)
+        save_start(script, [FLAG, *arguments])
     except OSError as error:
         return f"{script} cannot be written: {error.strerror}"
     # A percent sign ends the command in a crontab.
     return _exchange([f"@reboot sh {shlex.quote(str(script))} {_MARK}".replace("%", r"\%")])
 
 
-def _variables() -> list[str]:
-    return [
-        f"export {name}={shlex.quote(value)}"
-        for name, value in sorted(os.environ.items())
-        if name.isidentifier() and name not in _PASSING and not name.startswith(_PASSING_BEGINNINGS)
-    ]
+def boot_directory() -> Path | None:
+    """The durability directory of the server that starts at boot, if there is one."""
+    lines = _crontab("-l").stdout.splitlines() if shutil.which("crontab") else []
+    for line in lines:
+        if line.startswith("@reboot sh ") and line.endswith(_MARK):
+            return Path(shlex.split(line.replace(r"\%", "%"))[2]).parent
+    return None
 
 
 def forget() -> None:

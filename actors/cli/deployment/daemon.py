@@ -4,7 +4,8 @@
 behind a *daemon*, a small process that belongs to no terminal and no ssh session: it runs the
 foreground command, and restarts it after any exit other than a clean stop or a bad configuration.
 Where ``--server_id`` is not given, the server is the one that the coordination file has for an
-address of this host, so that one line will do for all hosts.
+address of this host, so that one line will do for all hosts. Without flags, both commands
+refer to the host's last start (``last_start.py``).
 
 Two files beside the data directory of server N record its state: ``server_N.keeper`` is locked for
 as long as the daemon lives (so neither a crash nor a reboot leaves a stale lock) and holds its
@@ -34,8 +35,8 @@ from typing import Any
 import psutil
 
 from rayft._dataclasses import dataclass
-from rayft.actors.base.config import is_loopback, load_coordination
-from rayft.actors.cli.deployment import at_boot
+from rayft.actors.base.config import ConfigurationError, is_loopback, load_coordination
+from rayft.actors.cli.deployment import at_boot, last_start
 from rayft.actors.cli.deployment.host_probe import is_of_this_host
 from rayft.actors.cli.deployment.hosts import stop_workers_in_background
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
@@ -67,7 +68,8 @@ Usage: rayft start [--at-boot] [OPTIONS]
 
   The server is started again if it dies. Without --server_id, it is the one
   that the coordination file lists with an address of this host. Its output is
-  in server_N.log in the durability directory.
+  in server_N.log in the durability directory. Without options, this repeats the
+  host's last start, with its variables unless the shell sets them.
 
 Options:
   --at-boot  Start the server also when this host boots (a line in the crontab).
@@ -77,7 +79,7 @@ _STOP_HELP = """\
 Usage: rayft stop [--durability_directory DIRECTORY | DIRECTORY]
 
   Stop the server that "rayft start" started on this host. It does not
-  start at boot any more.
+  start at boot until the next "rayft start".
 
   With only a DIRECTORY, stop the server that rayft.open(background=True)
   started for it. A program that still uses it starts a new one.
@@ -155,18 +157,20 @@ def start(arguments: Sequence[str]) -> int:
     if {"-h", "--help"} & set(arguments):
         print(_START_HELP, end="")
         return 0
+    arguments = _with_last_flags(arguments)
     always = at_boot.FLAG in arguments
     arguments = _with_own_id([word for word in arguments if word != at_boot.FLAG])
     plan = check(parse(arguments))
     if plan.mode != "one":
         print(
-            "rayft start: there is no server to start. Give both files, "
-            "--coordination_config_file and --raft_config_file.",
+            "rayft start: there is no server to start, and no earlier start to repeat. Give "
+            "--coordination_config_file.",
             file=sys.stderr,
         )
         return BAD_CONFIGURATION_STATUS
     server_id = plan.servers[0].member.server_id
     files = DaemonFiles.of(plan.durability_directory, server_id)
+    last_start.remember([*[at_boot.FLAG] * always, *arguments], plan.durability_directory)
     if always and (problem := at_boot.remember(arguments, plan.durability_directory)):
         print(f"warning: it will not start when this host boots: {problem}")
     if put_token_back(plan.durability_directory):
@@ -187,11 +191,42 @@ def start(arguments: Sequence[str]) -> int:
             stderr=subprocess.DEVNULL,
             start_new_session=True,
         )
-    # The first server's host is Ray's head, and the other servers start only after it. So wait only
-    # until the first server listens, not until the cluster is ready.
+    # ``ray up`` starts the other servers only after the first one. So wait only until the first
+    # server listens, not until the cluster is ready.
     first = plan.servers[0].member == plan.coordination.members[0]
     there = f"server {server_id}: Bolt on " if first else "ready: "
     return _wait_until_there(files, there, show=new)
+
+
+def _with_last_flags(arguments: Sequence[str]) -> list[str]:
+    """``arguments``, or the flags of the last start if they name at most its directory."""
+    flags = [word for word in arguments if word != at_boot.FLAG]
+    options = parse(flags)
+    if options != parse([f"--durability_directory={options.durability_directory}"]):
+        return list(arguments)
+    last = last_start.read_start(_root_of(flags))
+    if last is None:
+        return list(arguments)
+    last.restore_environment()
+    return [*last.arguments, *(word for word in arguments if word == at_boot.FLAG)]
+
+
+def _root_of(arguments: Sequence[str]) -> Path:
+    """The durability directory that is named, or is in use here, or else that of the last start."""
+    root = parse(arguments).durability_directory
+    is_named = any(word.replace("-", "_").startswith("__durability_") for word in arguments)
+    if is_named or os.environ.get("RAYFT_DURABILITY_DIRECTORY"):
+        return root
+    roots = filter(None, [root, last_start.last_directory(), at_boot.boot_directory()])
+    used = [one for one in roots if _daemons(one)]
+    running = [one for one in used if any(files.is_kept() for files in _daemons(one).values())]
+    return (*running, *used, root)[0]
+
+
+def _daemons(root: Path) -> dict[int, DaemonFiles]:
+    """The files of each server that was ever started in the background there, by server id."""
+    ids = (int(record.stem.removeprefix("server_")) for record in root.glob("server_*.keeper"))
+    return {server_id: DaemonFiles.of(root, server_id) for server_id in sorted(ids)}
 
 
 def _with_own_id(arguments: Sequence[str]) -> list[str]:
@@ -202,7 +237,10 @@ def _with_own_id(arguments: Sequence[str]) -> list[str]:
     options = parse(arguments)
     if options.server_id is not None or options.coordination_config_file is None:
         return list(arguments)
-    members = load_coordination(options.coordination_config_file).members
+    try:
+        members = load_coordination(options.coordination_config_file, gaps=True).members
+    except ConfigurationError:
+        return list(arguments)  # the check of the flags reports it
     here = [m for m in members if is_of_this_host(m.host)]
     if len(here) == 1:
         return [*arguments, f"--server_id={here[0].server_id}"]
@@ -266,13 +304,22 @@ def stop(arguments: Sequence[str]) -> int:
     if {"-h", "--help"} & set(arguments):
         print(_STOP_HELP, end="")
         return 0
-    root = parse(arguments).durability_directory
+    root = _root_of(arguments)
+    if not (daemons := _daemons(root)):
+        print(
+            f"rayft stop: rayft start has started no server in {root}, so nothing was changed. "
+            "Name the server's --durability_directory.",
+            file=sys.stderr,
+        )
+        return NOT_DONE_STATUS
     status = 0
-    at_boot.forget()
-    for record in sorted(root.glob("server_*.keeper")):
-        server_id = int(record.stem.removeprefix("server_"))
-        files = DaemonFiles.of(root, server_id)
+    last_start.point_to(root)
+    if (booted := at_boot.boot_directory()) and booted.resolve() == root.resolve():
+        at_boot.forget()
+        print("the server does not start at boot until the next rayft start")
+    for server_id, files in daemons.items():
         if not files.is_kept():
+            print(f"server {server_id} is not running")
             continue
         os.kill(int(files.read()["pid"]), signal.SIGTERM)
         deadline = time.monotonic() + STOP_SECONDS_MAX + 15
@@ -382,16 +429,17 @@ class _Daemon:
 def _next_signal(seconds: float, wanted: set[signal.Signals]) -> tuple[int, int] | None:
     """The next signal, with the process id of its sender (0 if that is not known).
 
-    The signals that are wanted must be blocked.
+    The signals that are wanted must be blocked. ``sigtimedwait`` is of no use: macOS lacks it, and
+    Python returns an arbitrary signal if the process is paused beyond the timeout.
     """
-    if sys.platform != "darwin":
-        heard = signal.sigtimedwait(wanted, seconds)
-        return None if heard is None else (heard.si_signo, heard.si_pid)
     deadline = time.monotonic() + seconds
     while not signal.sigpending() & wanted:  # sigwait has no time limit
         if time.monotonic() > deadline:
             return None
         time.sleep(POLL_SECONDS)
+    if sys.platform != "darwin":
+        heard = signal.sigwaitinfo(wanted)
+        return heard.si_signo, heard.si_pid
     return signal.sigwait(wanted), 0
 
 

@@ -209,7 +209,7 @@ def _command(file: str) -> None:
         # The local paths in ``file_mounts`` are relative to the file.
         os.chdir(path.resolve().parent)
         local = _here(remote, launch.file_mounts)
-        coordination = load_coordination(local)
+        coordination = load_coordination(local, gaps=True)
     except (RayftError, ConfigurationError) as error:
         raise click.ClickException(str(error)) from None
     wrong = schema_problem(Path(path.name))

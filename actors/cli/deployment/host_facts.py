@@ -1,8 +1,8 @@
 """Compares the hosts of a cluster, and reports the differences that matter.
 
-``host_probe.py`` collects the facts of a host; here two hosts are compared. Ray refuses nodes with
-another version of itself or of Python, with a message that does not name the host; so such a host
-is named beforehand, and not started. Clocks decide nothing in Raft, but ``datetime()`` and the logs
+``host_probe.py`` collects the facts of a host; here two hosts are compared. A host with another version
+of Ray or Python runs a Ray of its own, which gets a warning.
+Clocks decide nothing in Raft, but ``datetime()`` and the logs
 follow them, so a difference is only a warning.
 """
 
@@ -98,10 +98,14 @@ def differences(here: HostFacts, there: HostFacts) -> list[Problem]:
         missing = "Ray" if not there.ray else "rayft"
         found.append(Problem(f"{missing} is not installed there: see setup_commands"))
     elif there.ray != here.ray:
-        found.append(Problem(f"it has Ray {there.ray}, and this host {here.ray}: {_ALIKE}"))
+        found.append(
+            Problem(f"it has Ray {there.ray}, and this host {here.ray}: {_ALIKE}", fatal=False)
+        )
     if there.python != here.python:
         found.append(
-            Problem(f"it has Python {there.python}, and this host {here.python}: {_ALIKE}")
+            Problem(
+                f"it has Python {there.python}, and this host {here.python}: {_ALIKE}", fatal=False
+            )
         )
     if there.rayft and there.rayft != here.rayft:
         text = f"it has rayft {there.rayft}, and this host {here.rayft}"
@@ -124,7 +128,7 @@ def differences(here: HostFacts, there: HostFacts) -> list[Problem]:
     return found
 
 
-_ALIKE = "Ray needs the same version on all hosts: install it on all"
+_ALIKE = "its server works, but outside the common Ray cluster until the versions are equal"
 
 
 def _duration(seconds: float) -> str:

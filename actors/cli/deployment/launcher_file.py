@@ -6,6 +6,7 @@ checks that the repository's own ``cluster.yaml`` equals the output for three ho
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -73,10 +74,10 @@ head_start_ray_commands:
 """
 
 _INSTALL = """\
-# Python 3.11 or later must be there, the same version on each host. Leave this out if rayft is
-# installed already, and "ray" and "rayft" are found in a login shell.
+# Python 3.11 or later must be there, at best the same version on each host. Leave this out if rayft
+# is installed already, and "ray" and "rayft" are found in a login shell.
 setup_commands:
-  - python3 -m venv ~/rayft/venv
+  - test -x ~/rayft/venv/bin/pip || {python} -m venv ~/rayft/venv
   - ~/rayft/venv/bin/pip install --quiet --upgrade ~/rayft/files
   - >-
     grep -qs rayft/venv ~/.bashrc ||
@@ -95,6 +96,7 @@ def cluster_yaml(
     user: str = "ubuntu",
     key: str = "",
     installed: bool = False,
+    python: str = "python3",
 ) -> str:
     """The text of a cluster.yaml. ``installed`` says that the hosts have rayft already."""
     hosts = list(dict.fromkeys(m.host for m in coordination.members))
@@ -106,6 +108,8 @@ def cluster_yaml(
         "    --bolt_address=0.0.0.0\n"
         "    --auth_enabled --auth_administrator_file=~/rayft/files/administrator"
     )
+    if coordination.is_changed:
+        start += "\n    --join"  # so a host with an empty disk never founds a second cluster
     return _TEMPLATE.format(
         count=len(hosts),
         coordination=file,
@@ -114,7 +118,7 @@ def cluster_yaml(
         workers=", ".join(hosts[1:]),
         user=user,
         key=f"ssh_private_key: {key}" if key else "# ssh_private_key: ~/.ssh/id_ed25519",
-        setup=_INSTALLED if installed else _INSTALL,
+        setup=_INSTALLED if installed else _INSTALL.format(python=shlex.quote(python)),
         start=start,
     )
 
@@ -137,6 +141,12 @@ def cluster_yaml(
     "--ssh-private-key", default="", help="Private key for ssh. By default, ssh chooses one."
 )
 @click.option("--installed", is_flag=True, help="Do not install rayft: the hosts have it already.")
+@click.option(
+    "--python",
+    default="python3",
+    show_default=True,
+    help="Python with which a new host installs rayft.",
+)
 def _command(
     coordination: str,
     raft: str,
@@ -146,10 +156,11 @@ def _command(
     ssh_user: str,
     ssh_private_key: str,
     installed: bool,
+    python: str,
 ) -> None:
     """Write a cluster.yaml for "ray up": one server on each host of COORDINATION."""
     try:
-        found = load_coordination(coordination)
+        found = load_coordination(coordination, gaps=True)
     except ConfigurationError as error:
         raise click.ClickException(str(error)) from None
     _check_hosts(found, coordination)
@@ -171,6 +182,7 @@ def _command(
         user=ssh_user,
         key=ssh_private_key,
         installed=installed,
+        python=python,
     )
     if output == "-":
         click.echo(text, nl=False)
@@ -183,6 +195,11 @@ def _command(
         raise click.ClickException(str(error)) from None
     Path(output).write_text(text, "utf-8")
     click.echo(f"{output}: {len(found.members)} hosts. Start them: ray up {output}")
+    if found.is_changed:
+        click.echo(
+            "These ids are those of an existing cluster, so a new server waits until it is added. "
+            "For a new cluster, number the servers from 1 on."
+        )
 
 
 def _check_hosts(coordination: Coordination, file: str) -> None:

@@ -87,6 +87,12 @@ class ServerActor:
         """Report an unresponsive gateway in SHOW SERVERS. The supervisor repeats this call."""
         self._process.gateway_silent(name)
 
+    # Runs in a group with one thread, so that an older report never overtakes a newer one.
+    @ray.method(concurrency_group="client", num_returns=0)
+    def report_host(self, report: dict[str, str]) -> None:
+        """Take the supervisor's report about this host (``base/host_report.py``)."""
+        self._process.report_host(report)
+
     @ray.method(concurrency_group="control")
     def describe(self) -> dict[str, Any] | None:
         """The fields of this server's ``Introduction``; ``None`` before it has started."""

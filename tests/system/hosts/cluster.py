@@ -19,6 +19,7 @@ __all__ = ["RayCluster"]
 RPC_PORT = 7001
 BOLT_PORT = 7687
 ASK_SECONDS = 180.0
+CONFIG = ("--ssh-user=root", "--ssh-private-key=/run/rig/key", "--installed")
 CRONTAB = """#!/bin/sh
 if [ "$1" = -l ]; then cat ~/.crontab; else cat > ~/.crontab; fi
 """
@@ -37,13 +38,13 @@ with neo4j.GraphDatabase.driver(url, **settings) as driver:
 class RayCluster:
     """A database on a rig's hosts, which ``ray up`` starts. Some may be ``joining`` hosts."""
 
-    def __init__(self, rig: Rig, joining: Container[int] = ()) -> None:
+    def __init__(self, rig: Rig, joining: Container[int] = (), hosts: int | None = None) -> None:
         self.rig = rig
         self._joining = joining
         self.client = rig.client
         self.directory = self.client.disk / "rayft" / "cluster"
         self.directory.mkdir()
-        self.write_members({host.number: host.address for host in rig.hosts})
+        self.write_members({host.number: host.address for host in rig.hosts[:hosts]})
         (self.directory / "raft.json").write_text((ROOT / "raft.json").read_text())
         for host in rig.hosts:
             script = host.disk / "rayft" / "bin" / "crontab"
@@ -53,8 +54,7 @@ class RayCluster:
         self.configure()
 
     def configure(self) -> None:
-        access = ["--ssh-user=root", "--ssh-private-key=/run/rig/key"]
-        self.run("memgraph_ha", "config", *access, "--installed", "--force")
+        self.run("memgraph_ha", "config", *CONFIG, "--force")
 
     def write_members(self, addresses: dict[int, str]) -> None:
         members = [
@@ -73,7 +73,7 @@ class RayCluster:
     def down(self) -> None:
         """``ray down``, and wait until nothing runs anywhere."""
         self.run("ray", "down", "--yes", "cluster.yaml")
-        for host in self.rig.hosts:
+        for host in (host for host in self.rig.hosts if host.is_on):
             eventually(lambda h=host: not self.processes(h), f"{host.name} has stopped")  # type: ignore[misc]
 
     def login(self) -> list[str]:

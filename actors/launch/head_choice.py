@@ -1,0 +1,56 @@
+"""Decides which Ray cluster a starting host joins. The functions here are pure.
+
+A host joins the usable head with the lowest server id below its own. Without one, it is a head
+itself. So hosts that restart in the order of their ids end up in one Ray cluster if their versions
+and secrets agree, whichever servers have been removed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from rayft._dataclasses import dataclass
+from rayft.actors.base.config import Member, host_key
+from rayft.actors.launch.head_probe import HeadAnswer, NoHead, obstacle
+
+__all__ = ["HeadChoice", "about_host", "choose_head", "other_hosts"]
+
+REASONS_MAX = 3  # a cluster may have hundreds of hosts
+
+
+@dataclass(frozen=True, slots=True)
+class HeadChoice:
+    """The head that a host joins, and why it passes over the hosts with lower ids."""
+
+    head: Member | None  # None: the host runs a Ray of its own
+    reason: str = ""
+
+
+def other_hosts(own: Member, listed: Iterable[Member], known: Iterable[Member]) -> list[Member]:
+    """The other servers of the coordination file and of the log, in the order of their ids.
+
+    The file decides on a server's address. If servers share one, the newest has replaced the others.
+    """
+    by_id = {member.server_id: member for member in (*known, *listed)}
+    by_place = {_place(by_id[server_id]): by_id[server_id] for server_id in sorted(by_id)}
+    by_place.pop(_place(own), None)
+    return sorted(by_place.values(), key=lambda member: member.server_id)
+
+
+def _place(member: Member) -> tuple[str, int]:
+    return host_key(member.host), member.rpc_port
+
+
+def choose_head(answers: Mapping[Member, HeadAnswer | NoHead], versions: str) -> HeadChoice:
+    """Choose among the hosts with lower ids, whose answers are in the order of these ids."""
+    reasons: list[str] = []
+    for member, answer in answers.items():
+        if not (problem := obstacle(answer, versions)):
+            return HeadChoice(member, "; ".join(reasons[:REASONS_MAX]))
+        reasons.append(about_host(member, problem))
+    return HeadChoice(None, "; ".join(reasons[:REASONS_MAX]))
+
+
+def about_host(member: Member, problem: str) -> str:
+    """Make a sentence of an ``obstacle``."""
+    return f"server {member.server_id}'s host {problem}"

@@ -1,0 +1,63 @@
+"""The tables of a Ray head on disk, and the decision whether a starting head may resume them.
+
+With its tables, a restarted head gets its hosts back. But it also tells each of them to end the
+actors that the tables lack, as those of a restored disk do. So a record beside the tables lists the
+actors that the head has known. Empty tables harm nobody, since that head knows no host.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Any
+
+from rayft._dataclasses import dataclass
+from rayft.actors.launch.hint_files import read_hints, write_hints
+
+__all__ = ["HeadTables"]
+
+
+@dataclass(frozen=True, slots=True)
+class HeadTables:
+    """The tables of one server's host.
+
+    ``settings`` stands for all that the nodes of a Ray cluster share: versions, token and TLS.
+    """
+
+    directory: Path
+    settings: str
+
+    @staticmethod
+    def of(root: Path, server_id: int, settings: str, *, is_first: bool) -> HeadTables:
+        """Find the tables in a durability directory, which several servers may share.
+
+        Up to 0.9.0, only the first server of the coordination file had any, in ``ray``.
+        """
+        own = root / f"ray_{server_id}"
+        inherits = is_first and (root / "ray").exists() and not own.exists()
+        return HeadTables(root / "ray" if server_id == 1 or inherits else own, settings)
+
+    @property
+    def _record(self) -> Path:
+        return self.directory / "rayft.json"
+
+    def may_resume(self, reports: Iterable[Mapping[str, Any]]) -> bool:
+        """Whether the tables fit this host, and the running hosts that sent these reports."""
+        record = read_hints(self._record)
+        if record.get("settings", self.settings) != self.settings:
+            return False
+        return all(
+            report.get("newest_actor") in record.get("actors", ())
+            for report in reports
+            if "cluster" in record and report.get("ray_cluster") == record["cluster"]
+        )
+
+    def note(self, cluster: str, actors: Iterable[str]) -> None:
+        """Record the id of the running head's cluster, and the names of its actors."""
+        record = {"settings": self.settings, "cluster": cluster, "actors": sorted(actors)}
+        write_hints(self._record, record)
+
+    def discard(self) -> None:
+        """Delete the tables, which no head may be using."""
+        shutil.rmtree(self.directory, ignore_errors=True)

@@ -1,0 +1,280 @@
+"""The Ray of a host that runs one server: which cluster it joins, and whether it still works.
+
+The common Ray cluster is a convenience. A host that cannot join it runs a Ray of its own, and its
+server reaches the others over the bridge (``rpc/bridge.py``). Only servers on loopback addresses,
+which have no port for the bridge, depend on the first one's head.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import suppress
+from importlib.metadata import PackageNotFoundError, version
+from math import inf
+from typing import Any
+
+import ray
+from ray.exceptions import RayError
+
+from rayft.actors.base.addresses import write_host_port
+from rayft.actors.base.config import Member
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.rpc.bridge import RemoteActor
+from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
+from rayft.actors.launch import ray_node
+from rayft.actors.launch.discovery import actor_names
+from rayft.actors.launch.head_choice import HeadChoice, about_host, choose_head, other_hosts
+from rayft.actors.launch.head_probe import (
+    HeadAnswer,
+    NoHead,
+    is_listening,
+    obstacle,
+    own_versions,
+    probe_head,
+)
+from rayft.actors.launch.head_tables import HeadTables
+from rayft.actors.launch.head_watch import POLL_SECONDS, HeadWatch
+from rayft.actors.launch.hint_files import known_members, remember_members
+from rayft.actors.launch.options import LaunchPlan, is_member
+from rayft.actors.launch.ray_token import keep_token
+
+__all__ = ["HostRay"]
+
+# How long a host waits for a head while no other server runs, since all hosts may be booting. The
+# hosts of a new cluster wait longer: they are started by hand, or are still fetching an image.
+BOOT_SECONDS_MAX = 30.0
+FIRST_START_SECONDS_MAX = 120.0
+REPORT_SECONDS_MAX = 3.0  # how long a starting head waits for the other hosts' reports
+NOTE_SECONDS = 1.0  # the interval at which a head records its actors
+PROBES_AT_ONCE = 32
+
+
+class HostRay:
+    """Chooses, starts and watches the Ray node of a command with ``--server_id``.
+
+    Args:
+        plan: what the command starts.
+        stopped: when set, ends any wait and all threads.
+        report: prints a line for the operator.
+    """
+
+    def __init__(
+        self, plan: LaunchPlan, stopped: threading.Event, report: Callable[[str], None]
+    ) -> None:
+        self._plan = plan
+        self._stopped = stopped
+        self._report = report
+        self._server = plan.servers[0]
+        self._member = self._server.member
+        self._is_member = is_member(self._server.directory, self._member.server_id)
+        self._is_first = self._member == plan.coordination.members[0]
+        self._has_bridge = bool(self._server.channel_port)
+        listed = plan.coordination.members if self._has_bridge else plan.coordination.members[:1]
+        known = known_members(self._server.directory) if self._is_member else []
+        self._others = other_hosts(self._member, listed, known if self._has_bridge else [])
+        self._choice = HeadChoice(None)
+        self._head_address = ""  # resolved once, because Ray does not follow a name that moves
+        self._cluster = ""
+        self._head_problem = ""  # as of the last probe
+        self._has_kept_token = False
+        self._installed_ray = _installed_ray()
+        self._node: ray_node.RayNode | None = None
+        self._noting: threading.Thread | None = None
+        self.head: HeadWatch | None = None  # watches another host's head
+        self.has_alternative = False  # whether a failed start may succeed with a new, own Ray
+
+    # ----------------------------------------------------------------- starting
+
+    def choose(self, *, is_restart: bool, failure: str = "") -> bool:
+        """Choose the head, after ``prepare_node``. Returns False if the command is stopped.
+
+        ``failure`` says why the last start has failed; the host then begins a Ray of its own.
+
+        Raises:
+            RayftError: the host's address, token or certificates are wrong.
+        """
+        if not ray_node.wait_for_own_address(self._member, self._stopped, self._report):
+            return False
+        patience = self._patience(is_restart=is_restart)
+        self._choice = HeadChoice(None, failure) if failure else self._wait_for_head(patience)
+        if self._stopped.is_set():
+            return False
+        head = self._choice.head
+        self._head_address = ray_node.address_of((head or self._member).host)
+        if not self._has_bridge:
+            return True
+        tables = self._tables()
+        if (
+            head
+            or failure
+            or (tables.directory.exists() and not tables.may_resume(self._reports()))
+        ):
+            tables.discard()
+        self.has_alternative = not failure and (head is not None or tables.directory.exists())
+        if head is not None:
+            self.head = HeadWatch(self._is_head_usable, self._stopped)
+        elif self._choice.reason:
+            self._report(f"this host runs a Ray of its own: {self._choice.reason}")
+        return True
+
+    def start(self) -> ray_node.RayNode:
+        """Start the node, after ``choose``. Raises ``RayftError`` if it does not start."""
+        head = self._choice.head or self._member
+        tables = self._tables()
+        self._node = ray_node.RayNode.start(
+            self._member, head, tables.directory, has_bridge=self._has_bridge
+        )
+        if self._is_member or self._is_first or head != self._member:
+            self._keep_token()
+        self._is_head_usable()
+        if self.head is not None:
+            self.head.start()
+        elif self._has_bridge:
+            self._noting = threading.Thread(target=self._keep_noting, args=(tables,), daemon=True)
+            self._noting.start()
+        return self._node
+
+    def _patience(self, *, is_restart: bool) -> float:
+        if not self._has_bridge:
+            return inf
+        if is_restart:
+            return 0.0
+        return BOOT_SECONDS_MAX if self._is_member else FIRST_START_SECONDS_MAX
+
+    def _wait_for_head(self, seconds: float) -> HeadChoice:
+        """Probe the hosts with lower ids, again only while the whole cluster may be starting."""
+        earlier = [one for one in self._others if one.server_id < self._member.server_id]
+        if not earlier:
+            return HeadChoice(None)
+        deadline = time.monotonic() + seconds
+        is_announced = False
+        while True:
+            with ThreadPoolExecutor(PROBES_AT_ONCE) as pool:
+                # A server starts after its head, so the servers are probed first.
+                serving = (pool.submit(is_listening, *place) for place in self._channel_places())
+                is_due = time.monotonic() >= deadline or any(
+                    probe.result() for probe in as_completed(serving)
+                )
+                answers = dict(zip(earlier, pool.map(_probe, earlier), strict=True))
+            choice = choose_head(answers, own_versions())
+            if choice.head is not None:
+                return choice
+            if set(answers.values()) != {NoHead.SILENT}:
+                self._check_may_be_apart(choice, is_refused=NoHead.TOKEN in answers.values())
+                return choice
+            if not (is_due or is_announced):
+                first = earlier[0]
+                self._report(
+                    f"waiting for server {first.server_id} at {first.host}:{first.rpc_port}, whose "
+                    f"host is Ray's head: start it there with --server_id {first.server_id}"
+                )
+                is_announced = True
+            if is_due or self._stopped.wait(POLL_SECONDS):
+                return choice
+
+    def _check_may_be_apart(self, choice: HeadChoice, *, is_refused: bool) -> None:
+        """Raise ``RayftError`` if the server would not reach its cluster from a Ray of its own."""
+        if is_refused and not (self._is_member and self._has_bridge):
+            raise RayftError(
+                f"{choice.reason}. Copy ~/.ray/auth_token from a host of the cluster, and start "
+                "this one again."
+            )
+        if not self._has_bridge:
+            raise RayftError(
+                f"{choice.reason}. Servers on loopback addresses share one Ray cluster: start all "
+                "of them from the same installation, with the same settings."
+            )
+
+    def _channel_places(self) -> list[tuple[str, int]]:
+        """The hosts and ports at which the other servers may listen."""
+        ports = self._plan.peer_ports()
+        others = self._others if self._has_bridge else []
+        return [(one.host, port) for one in others for port in ports.candidates(one.rpc_port)]
+
+    def _reports(self) -> Iterator[dict[str, Any]]:
+        """Yield the reports that the other running servers have from their supervisors."""
+        servers = [RemoteActor("tcp:" + write_host_port(*one)) for one in self._channel_places()]
+        calls = [server.status.remote().future() for server in servers]
+        with suppress(TimeoutError):
+            for call in as_completed(calls, REPORT_SECONDS_MAX):
+                with suppress(RayError):
+                    yield (call.result() or {}).get("host", {})
+
+    def _tables(self) -> HeadTables:
+        shared = f"{own_versions()} {self._head_address} {uses_tls()} {ray_token()}"
+        settings = hashlib.sha256(shared.encode()).hexdigest()
+        root = self._plan.durability_directory
+        return HeadTables.of(root, self._member.server_id, settings, is_first=self._is_first)
+
+    def _keep_token(self) -> None:
+        if not self._has_kept_token:
+            keep_token(self._plan.durability_directory)
+            self._has_kept_token = True
+
+    # ----------------------------------------------------------------- running
+
+    def _is_head_usable(self) -> bool:
+        head = self._choice.head or self._member
+        node_id = self._node.node_id if self._node else ""
+        answer = probe_head(self._head_address, head.rpc_port)
+        problem = obstacle(answer, own_versions(), node_id)
+        if isinstance(answer, HeadAnswer) and not problem:
+            self._cluster = answer.cluster
+        if self.head is not None:
+            self._head_problem = problem and about_host(head, problem)
+        return not problem
+
+    def _keep_noting(self, tables: HeadTables) -> None:
+        is_last = False
+        while not is_last:
+            is_last = self._stopped.wait(NOTE_SECONDS)
+            is_known = self._cluster or self._is_head_usable()
+            if is_known and ray.is_initialized() and (names := actor_names()) is not None:
+                tables.note(self._cluster, names)
+
+    def note_members(self, places: dict[int, str]) -> None:
+        """Record the members for the next start, and the token with which they were reached."""
+        remember_members(self._server.directory, places)
+        if not self._has_kept_token and is_member(self._server.directory, self._member.server_id):
+            with suppress(OSError):  # a full disk may have room next time
+                self._keep_token()
+
+    def node_problem(self) -> str:
+        """Why this host's Ray node must be replaced before it can start a process, or ""."""
+        if (installed := _installed_ray()) not in ("", self._installed_ray):
+            return f"Ray {installed} was installed while Ray {self._installed_ray} runs"
+        return self._node.directory_problem() if self._node else ""
+
+    def facts(self) -> dict[str, str]:
+        """What ``rayft status`` needs to know about this host; see ``base/host_report.py``."""
+        return {
+            "ray_cluster": self._cluster,
+            "ray_apart": self._choice.reason,
+            "ray_head_lost": self._head_problem,
+            "host_problem": self._node.directory_problem() if self._node else "",
+        }
+
+    def close(self) -> None:
+        """End the threads, so that none calls Ray after its shutdown."""
+        self._stopped.set()
+        if self._noting is not None:
+            self._noting.join(REPORT_SECONDS_MAX)
+
+
+def _probe(member: Member) -> HeadAnswer | NoHead:
+    try:
+        return probe_head(ray_node.address_of(member.host), member.rpc_port)
+    except RayftError:  # the host's name is unknown
+        return NoHead.SILENT
+
+
+def _installed_ray() -> str:
+    """The version of Ray on disk; "" in the middle of an installation."""
+    try:
+        return version("ray")
+    except PackageNotFoundError:
+        return ""

@@ -1,0 +1,101 @@
+"""Years of upkeep as docs/guides/upkeep.md describes it, while a client writes: ``make upkeep``.
+
+``test_ray_up.py`` has the part that CI runs.
+"""
+
+from __future__ import annotations
+
+from importlib.metadata import version
+
+import pytest
+
+from tests.system.cluster.running import eventually
+from tests.system.hosts import why_not
+from tests.system.hosts.environments import NEWER_PYTHON, add_newer_python, newer_python
+from tests.system.hosts.upkeep import operated
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.cluster,
+    pytest.mark.timeout(5400),
+    pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
+]
+
+
+def test_every_recipe() -> None:
+    if not newer_python():
+        pytest.skip(f"needs {NEWER_PYTHON} on the PATH, or in the variable NEWER_PYTHON")
+    with operated(hosts=6, older_ray=True) as operator:
+        rig = operator.rig
+        for host in rig.hosts:
+            add_newer_python(host)
+        for host in rig.hosts[3:]:
+            host.run("sh", "-c", f"{NEWER_PYTHON} -m venv --clear rayft/venv && pip")
+
+        with operator.step("a newer Ray"):
+            operator.follow("newer_ray")
+            operator.reboot(rig[1])
+        assert {ray for ray, _ in operator.versions_of_tasks()} == {version("ray")}
+
+        with operator.step("a newer Python"):
+            operator.follow("newer_python")
+            operator.reboot(rig[2])
+        ((_, python),) = operator.versions_of_tasks()
+        assert f"python{python}".startswith(NEWER_PYTHON)
+
+        for old, new, rebooted in ((1, 4, 3), (2, 5, 5), (3, 6, 4)):
+            with operator.step(f"host {new} replaces host {old}"):
+                operator.replace(rig[old], rig[new])
+                operator.reboot(rig[rebooted])
+
+        before = operator.servers()
+        assert "all 3 hosts run" in operator.cluster.up()
+        assert operator.servers() == before
+        operator.client.stop()
+        operator.cluster.down()
+        assert "all 3 hosts run" in operator.cluster.up()
+        operator.wait_until_united()
+        count = operator.cluster.ask(6, "MATCH (w:Write) RETURN count(w)")
+        assert count == f"[[{operator.client.acknowledged}]]"
+        operator.cluster.down()
+
+
+def test_no_head_ends_the_server_of_another_host() -> None:
+    with operated(hosts=3) as operator:
+        first, second, third = operator.members
+
+        def return_after(change: str, reason: str) -> None:
+            before = operator.servers()
+            first.run("bash", "-lc", f"rayft stop && cd rayft/data && {change} && rayft start")
+            eventually(
+                lambda: (
+                    [reason in text for text in operator.status()["apart"].values()] == [True] * 2
+                ),
+                f"two hosts say that the first one {reason}",
+            )
+            # With Ray's defaults, a node would end at its next check, within five seconds.
+            count = operator.client.acknowledged + 100
+            eventually(lambda: operator.client.acknowledged > count, "writes go on", 120)
+            assert operator.servers() | {1: 0} == before | {1: 0}
+
+        def kill_server(number: int) -> None:
+            before = operator.servers()[number]
+            operator.rig[number].run("kill", "-9", str(before))
+            eventually(lambda: operator.servers()[number] not in (None, before), "it is back", 120)
+            operator.type("healthy")
+
+        with operator.step("the head returns with older tables"):
+            first.run("cp", "-a", "rayft/data/ray", "tables")
+            kill_server(2)
+            return_after("rm -r ray && mv ~/tables ray", "does not know this host")
+        with operator.step("a rolling restart unites the hosts"):
+            operator.follow("unite")
+            operator.wait_until_united()
+        with operator.step("a server dies while the temporary directory is full"):
+            third.run("sh", "-c", "mount -o remount,size=64M /tmp && ! cat /dev/zero > /tmp/filler")
+            eventually(lambda: "/tmp is full" in str(operator.status()["problems"]), "status warns")
+            kill_server(3)
+        with operator.step("the head returns with no tables and another token"):
+            change = "rm -r ray && export RAY_AUTH_TOKEN=another"
+            return_after(change, "refuses this host's token")
+        assert int(second.run("du", "-sk", "/tmp").split()[0]) < 500
