@@ -10,7 +10,7 @@ restarts when the previous one is back with a new ``incarnation`` and has reache
 index of that moment. A timeout aborts the procedure with a message; the other servers go on
 serving.
 
-A host joins only the Ray of a host with a lower id (``launch/head_choice.py``). So hosts that are in
+A host joins only the Ray of a host with a lower id (``launch/head_choice.py``). So hosts in
 several Ray clusters restart in the order of their ids. If the leader comes back with a new Ray
 cluster, as after an upgrade of Python, the hosts with higher ids restart once more to join it.
 

@@ -29,7 +29,7 @@ class HeadChoice:
 def other_hosts(own: Member, listed: Iterable[Member], known: Iterable[Member]) -> list[Member]:
     """The other servers of the coordination file and of the log, in the order of their ids.
 
-    The file decides on a server's address. If servers share one, the newest has replaced the others.
+    The file decides on a server's address. If servers share one, only the newest counts.
     """
     by_id = {member.server_id: member for member in (*known, *listed)}
     by_place = {_place(by_id[server_id]): by_id[server_id] for server_id in sorted(by_id)}

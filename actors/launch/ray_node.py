@@ -134,7 +134,6 @@ _PATIENT = {
 _INDEPENDENT = {"RAY_raylet_liveness_self_check_interval_ms": f"{_NEVER}000"}
 # While its head is away, each process of Ray logs all its attempts to reach it.
 _SMALL_LOGS = {
-    "RAY_BACKEND_LOG_LEVEL": "error",
     "RAY_ROTATION_MAX_BYTES": str(2**20),
     "RAY_ROTATION_BACKUP_COUNT": "1",
     "GRPC_VERBOSITY": "NONE",
@@ -321,6 +320,7 @@ class RayNode:
         environment = {**_CALM, **os.environ, **_COMMON, **_PATIENT, **_WORKERS_ON_DEMAND}
         # Without this setting, a node on macOS cannot join a head.
         environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "1"
+        environment.setdefault("RAY_BACKEND_LOG_LEVEL", "error")
         environment |= _INDEPENDENT if has_bridge else {}
         mark = f"rayft_{uuid.uuid4().hex}"
         place = _temporary_place()

@@ -1,9 +1,8 @@
 """Compares the hosts of a cluster, and reports the differences that matter.
 
-``host_probe.py`` collects the facts of a host; here two hosts are compared. A host with another version
-of Ray or Python runs a Ray of its own, which gets a warning.
-Clocks decide nothing in Raft, but ``datetime()`` and the logs
-follow them, so a difference is only a warning.
+``host_probe.py`` collects the facts of a host; here two hosts are compared. A host with another
+version of Ray or Python runs a Ray of its own, and only gets a warning. So does one with a wrong
+clock: clocks decide nothing in Raft, but ``datetime()`` and the logs follow them.
 """
 
 from __future__ import annotations

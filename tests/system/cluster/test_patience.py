@@ -71,7 +71,7 @@ def test_neither_gives_up() -> None:
             ]
             return found
 
-        head, other = start(1, *FREQUENT_CHECKS), start(2, *fake)
+        head, other = start(1, "RAY_BACKEND_LOG_LEVEL=info", *FREQUENT_CHECKS), start(2, *fake)
         for command in (head, other):
             command.wait_for("^ready: ")
         raylet = process(2, "raylet")

@@ -6,14 +6,13 @@ import json
 import socket
 import subprocess
 import sys
-from math import inf
 from pathlib import Path
 from typing import Any, ClassVar
 
 import pytest
 
 from rayft.actors.cli.deployment import host_check
-from rayft.actors.cli.launch_command import STARTED_ANEW, Shutdown, _patience_with_head, _supervise
+from rayft.actors.cli.launch_command import Shutdown, _supervise
 from rayft.actors.cli.main import main
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan, check, parse
@@ -78,38 +77,6 @@ def test_what_is_in_use_is_named_before_the_start(
     status, said = refused(capsys, *flags)
     running.close()
     assert status == 1 and "is in use by another running server. Stop that one first" in said
-
-
-@pytest.mark.parametrize(
-    ("is_member", "joins", "started_anew", "seconds"),
-    [
-        (False, False, "", inf),  # it may be the very first start
-        (False, True, "", 3),  # ADD SERVER waits for it
-        (True, True, "", 30),  # all hosts may be starting
-        (True, False, "RENEWAL", 3),
-        (True, False, "CUT_OFF", 0),  # it has waited before; a majority may be waiting for it
-    ],
-)
-def test_how_long_a_host_waits_for_rays_head(
-    tmp_path: Path,
-    monkeypatch: pytest.MonkeyPatch,
-    is_member: bool,
-    joins: bool,
-    started_anew: str,
-    seconds: float,
-) -> None:
-    file = tmp_path / "coordination.json"
-    file.write_text('[[1, "10.0.0.1", 7001], [2, "10.0.0.2", 7001], [3, "10.0.0.3", 7001]]')
-    files = [f"--coordination_config_file={file}", f"--raft_config_file={ROOT}/raft.json"]
-    flags = ["--server_id=2", f"--durability_directory={tmp_path}/data", *["--join"][: int(joins)]]
-    plan = check(parse([*files, *flags]))
-    if is_member:
-        directory = DataDirectory.open(plan.servers[0].directory, 2)
-        directory.join("c" * 32)
-        directory.close()
-    if started_anew:
-        monkeypatch.setenv(STARTED_ANEW, started_anew)
-    assert _patience_with_head(plan) == seconds
 
 
 BUSY_STARTING = """

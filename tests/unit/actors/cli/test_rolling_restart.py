@@ -4,13 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import product
 from typing import Any
 
 import pytest
 
+from rayft.actors.base.config import Member
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.command_client import NotNow
 from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
+from rayft.actors.launch.head_choice import choose_head
+from rayft.actors.launch.head_probe import HeadAnswer, NoHead
 from rayft.graph.cypher.syntax.commands import RestartServer
 
 
@@ -55,6 +59,9 @@ class Cluster:
                 server["bolt_address"] = "here:7687"
         return [dict(row) for row in self.servers.values()]
 
+    def hosts(self) -> dict[int, dict[str, str]]:
+        return {}
+
     def pause(self, seconds: float) -> None:
         self.seconds += seconds
 
@@ -63,6 +70,39 @@ class Cluster:
         options: dict[str, Any] = {"clock": lambda: self.seconds, "pause": self.pause}
         restart_servers(self, server_id, seconds=30, say=said.append, **options)
         return said
+
+
+class RayHosts(Cluster):
+    """Hosts that get the version "new" when they restart, and choose their head as real ones do."""
+
+    def __init__(self, leader: int, heads: tuple[int, ...], version: str) -> None:
+        super().__init__(*(row(n, "leader" if n == leader else "follower") for n in (2, 3, 4)))
+        self.rays = {host: (head, version) for host, head in zip((2, 3, 4), heads, strict=True)}
+
+    def restart(self, server_id: int) -> None:
+        super().restart(server_id)
+        answers = {
+            Member(host, "", 0): HeadAnswer("", version) if head == host else NoHead.SILENT
+            for host, (head, version) in self.rays.items()
+            if host < server_id
+        }
+        head = choose_head(answers, "new").head
+        self.rays[server_id] = head.server_id if head else server_id, "new"
+
+    def hosts(self) -> dict[int, dict[str, str]]:
+        return {
+            host: {"ray_cluster" if self.rays.get(ray[0]) == ray else "ray_head_lost": str(ray)}
+            for host, ray in self.rays.items()
+        }
+
+
+def test_one_rolling_restart_unites_the_hosts_from_any_state() -> None:
+    all_heads = product((1, 2), (1, 2, 3), (1, 2, 3, 4))  # host 1 has gone for good
+    for leader, heads, version in product((2, 3, 4), all_heads, ("old", "new")):
+        cluster = RayHosts(leader, heads, version)
+        cluster.run()
+        assert set(cluster.rays.values()) == {(2, "new")}, (leader, heads, version)
+        assert len(cluster.restarted) == 3 or (leader, heads, version) == (2, (2, 2, 2), "old")
 
 
 def test_one_after_the_other_and_the_leader_last() -> None:

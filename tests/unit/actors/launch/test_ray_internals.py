@@ -40,6 +40,8 @@ NAMES = {
     "ray.autoscaler._private.providers:_get_node_provider": (),
     "ray.autoscaler._private.util:hash_launch_conf": (),
     "ray.core.generated.gcs_service_pb2:GetAllNodeInfoRequest": (),
+    "ray.core.generated.gcs_service_pb2:GetClusterIdRequest": (),
+    "ray.core.generated.gcs_service_pb2:InternalKVGetRequest": (),
     "ray.core.generated.gcs_service_pb2:InternalKVKeysRequest": (),
     "ray.core.generated.gcs_service_pb2:InternalKVMultiGetRequest": (),
     "ray.core.generated.gcs_service_pb2:UnregisterNodeRequest": (),

@@ -7,7 +7,6 @@ import subprocess
 import tempfile
 import threading
 import tomllib
-from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -48,11 +47,12 @@ def test_no_host_is_given_up_after_a_long_partition(
     monkeypatch.setattr(subprocess, "Popen", start)
     head = Member(1, "10.0.0.1", 7001)
     with pytest.raises(Started):
-        RayNode.start(head, head, tmp_path / "gcs")
+        RayNode.start(head, head, tmp_path / "gcs", has_bridge=True)
 
     patience = {
         "gcs_rpc_server_reconnect_timeout_s": 1,
         "health_check_failure_threshold": CHECKS_SECONDS,
+        "raylet_liveness_self_check_interval_ms": 0.001,
     }
     known = GCS_SERVER.read_bytes()
     for name, seconds in patience.items():
@@ -69,22 +69,13 @@ def test_each_ray_that_is_allowed_keeps_the_heads_tables_on_disk() -> None:
     assert b"gcs_storage_path" in GCS_SERVER.read_bytes()
 
 
-def test_a_head_at_another_address_is_another_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    """In Kubernetes, names stay and addresses change. Ray looks a name up once."""
-    address = ["10.0.0.1"]
-    asked: list[tuple[str, int]] = []
-
-    def connect(place: tuple[str, int], timeout: float) -> Any:
-        asked.append(place)
-        return nullcontext()
-
-    monkeypatch.setattr(ray_node, "_addresses", lambda host: address if host == "db1" else [host])
-    monkeypatch.setattr(socket, "create_connection", connect)
-    head = Member(1, "db1", 7001)
-    answers = ray_node.watched_head(head)
-    address[:] = ["10.0.0.9"]
-    assert answers() and ray_node.answers(head)  # the former one, and whoever has the name now
-    assert asked == [("10.0.0.1", 7001), ("10.0.0.9", 7001)]
+def test_a_full_or_emptied_temporary_directory_is_noticed(tmp_path, monkeypatch) -> None:
+    node = RayNode(None, tmp_path, "")
+    assert "were deleted" in node.directory_problem()
+    (tmp_path / "job").touch()
+    assert node.directory_problem() == ""
+    monkeypatch.setattr(ray_node, "TEMPORARY_BYTES_MIN", 2**70)
+    assert "is full" in node.directory_problem()
 
 
 POD = Member(1, "rayft-1.rayft", 7001)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.cli.deployment import at_boot
+from rayft.actors.cli.deployment import at_boot, daemon, last_start
 
 CRONTAB = """#!/bin/sh
 if [ "$1" = -l ]; then cat "{file}"; else cat > "{file}"; fi
@@ -43,7 +43,7 @@ def test_the_server_is_started_as_it_was(
     program = tmp_path / "program"
     program.write_text('#!/bin/sh\npwd; env; for word; do echo "word: $word"; done\n')
     program.chmod(0o755)
-    monkeypatch.setattr(at_boot, "PROGRAM", [str(program)])
+    monkeypatch.setattr(last_start, "PROGRAM", [str(program)])
     monkeypatch.chdir(tmp_path)
     given = {"RAY_USE_TLS": "1", "RAY_TLS_CA_CERT": "/a 'b'/ca.crt", "RAY_AUTH_MODE": "token"}
     for name, value in {**given, "SSH_CONNECTION": "10.0.0.9"}.items():
@@ -69,3 +69,27 @@ def test_without_cron(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert "no crontab" in at_boot.remember([], tmp_path / "data")
     assert not (tmp_path / "data").exists()
     at_boot.forget()
+
+
+@pytest.mark.parametrize("by_older_release", [False, True])
+def test_plain_stop_and_start_mean_the_last_start(
+    table: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, by_older_release: bool
+) -> None:
+    data = tmp_path / "my data%"
+    flags = ["--server_id=2", "--coordination_config_file=c.json", f"--durability_directory={data}"]
+    monkeypatch.setattr(os, "environ", {**os.environ, "HOME": str(tmp_path), "KEPT": "a\n'b' exec"})
+    monkeypatch.chdir(tmp_path)
+    at_boot.remember(flags, data)
+    if not by_older_release:
+        last_start.remember([at_boot.FLAG, *flags], data)
+    (data / "server_2.keeper").touch()
+    del os.environ["KEPT"]
+    monkeypatch.chdir(data)
+
+    assert daemon.stop([f"--durability_directory={tmp_path / 'wrong'}"]) == 1
+    assert at_boot.boot_directory() == data
+    assert daemon.stop([]) == 0
+    assert at_boot.boot_directory() is None
+    assert daemon._with_last_flags(["--port=1"]) == ["--port=1"]
+    assert daemon._with_last_flags([]) == [at_boot.FLAG, *flags]
+    assert (Path.cwd(), os.environ["KEPT"]) == (tmp_path, "a\n'b' exec")

@@ -47,7 +47,7 @@ def test_help_is_that_of_the_command(
     assert capsys.readouterr().out.startswith(f"Usage: rayft {command.__name__} ")
 
 
-def test_start_needs_both_files(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_first_start_needs_a_file(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert daemon.start([f"--durability_directory={tmp_path}"]) == 2
     assert "--coordination_config_file" in capsys.readouterr().err
 
@@ -98,6 +98,21 @@ def test_a_wait_for_signals_ends(system: str) -> None:
     program = [sys.executable, "-c", WAIT]
     done = subprocess.run(program, env=variables, capture_output=True, text=True, timeout=60)
     assert done.stdout.split() == ["None", "True"], done.stderr
+
+
+PAUSED = """
+import os, signal, subprocess
+from rayft.actors.cli.deployment.daemon import _next_signal
+signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+pause = subprocess.Popen("sleep 0.1; kill -STOP $PPID; sleep 0.3; kill -CONT $PPID", shell=True)
+while pause.poll() is None:
+    assert _next_signal(0.2, {signal.SIGTERM}) is None
+"""
+
+
+@pytest.mark.extended
+def test_a_pause_beyond_the_wait_is_no_signal_to_stop() -> None:
+    subprocess.run([sys.executable, "-c", PAUSED], check=True, timeout=60)
 
 
 def test_a_daemon_goes_on_when_its_log_cannot_be_written(

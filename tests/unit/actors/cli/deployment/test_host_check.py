@@ -53,9 +53,9 @@ def test_flags_of_the_start_command() -> None:
     ("changes", "said", "fatal"),
     [
         ({}, "", False),
-        ({"ray": "2.40.0"}, "it has Ray 2.40.0, and this host 2.61.0", True),
+        ({"ray": "2.40.0"}, "it has Ray 2.40.0, and this host 2.61.0", False),
         ({"ray": ""}, "Ray is not installed", True),
-        ({"python": "3.12.1"}, "it has Python 3.12.1, and this host 3.11.7", True),
+        ({"python": "3.12.1"}, "it has Python 3.12.1, and this host 3.11.7", False),
         ({"rayft": "0.2.0"}, "it has rayft 0.2.0, and this host 0.1.0", False),
         ({"token": "b2"}, "another token", True),
         ({"token": ""}, "no token", True),
