@@ -10,7 +10,7 @@ RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life \
 	conformance macos regression mutations slow lowest-ray-up
 
 .PHONY: help verify lint fix reference site test release-check release libraries referee nemesis \
-	soak churn bad-neighbours hosts screenshots bench $(RELEASE_CHECKS)
+	soak churn bad-neighbours hosts upkeep screenshots bench $(RELEASE_CHECKS)
 
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile | expand -t 16
@@ -159,6 +159,11 @@ bad-neighbours:
 FAULTS ?= leader-power leader-cable server raylet
 hosts:
 	$(PYTHON) -m tests.system.hosts $(FAULTS)
+
+# The recipes of docs/guides/upkeep.md on such hosts, with the longest pause of writes in each.
+# Needs python3.13 on the PATH, or in the variable NEWER_PYTHON.
+upkeep:
+	$(PYTHON) -m pytest -q -s -p tests.support.no_skips -m slow tests/system/hosts/test_upkeep.py
 
 # Each view of the web page with 3,500 nodes, in both themes and at three widths: build/screenshots/.
 screenshots:

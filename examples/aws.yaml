@@ -76,11 +76,11 @@ file_mounts:
 
 rsync_exclude: [".git", ".venv", "__pycache__", "/rayft_data", "/tests", "/benchmarks"]
 
-# Python 3.11 or later must be there, the same version on each host. Leave this out if rayft is
-# installed already, and "ray" and "rayft" are found in a login shell.
+# Python 3.11 or later must be there, at best the same version on each host. Leave this out if rayft
+# is installed already, and "ray" and "rayft" are found in a login shell.
 setup_commands:
   - sudo apt-get update -qq && sudo apt-get install -y -qq python3-venv
-  - python3 -m venv ~/rayft/venv
+  - test -x ~/rayft/venv/bin/pip || python3 -m venv ~/rayft/venv
   - ~/rayft/venv/bin/pip install --quiet --upgrade ~/rayft/files boto3
   - >-
     grep -qs rayft/venv ~/.bashrc ||

@@ -21,6 +21,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.base.config import SERVER_ID_MAX
 from rayft.actors.base.errors import OLDER
+from rayft.actors.base.host_report import HostReports, host_reports
 from rayft.actors.cli.cluster_status import (
     ClusterStatus,
     databases_of,
@@ -286,6 +287,11 @@ def _print_status(
             click.echo(f"rayft jobs lists {len(jobs) - JOBS_SHOWN_MAX:,} more.")
     if whole["transitions"]:
         click.echo("\n  ".join(["\nSecrets are being changed:", *whole["transitions"]]))
+    if whole["apart"]:
+        click.echo("\nApart from the common Ray cluster, while the database works as usual:")
+        for server_id, reason in whole["apart"].items():
+            click.echo(f"  server {server_id}: {reason}")
+        click.echo("Once the cause is gone, rayft restart --rolling unites the hosts.")
     if whole["problems"]:
         click.echo("\nNeeds attention:")
         for problem in whole["problems"]:
@@ -426,6 +432,13 @@ class _Running:
         members = (row for row in reversed(rows) if row["role"] in MEMBERS)
         self._groups = {row["id"]: row.get("group", FIRST_GROUP) for row in members}
         return rows
+
+    def hosts(self) -> HostReports:
+        storage: list[list[Any]] = []
+        for group in set(self._groups.values()):
+            with suppress(Failed, CommandOutcomeUnknown), _asking(self._address, group) as ask:
+                storage += ask("SHOW STORAGE INFO")
+        return host_reports(storage)
 
     def restart(self, server_id: int) -> None:
         # Retry for a while: the server that we contact may reconnect to a restarted peer slightly

@@ -6,11 +6,12 @@ This is a pure function of the results of SHOW SERVERS, SHOW STORAGE INFO and ot
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, field, replace
 from types import MappingProxyType
 from typing import Any
 
 from rayft._dataclasses import dataclass
+from rayft.actors.base.host_report import host_reports, hosts_apart
 from rayft.actors.base.server_notes import NoteKind, notes_of_row
 from rayft.actors.base.zones import ZoneTolerance, worst_of, zone_tolerance
 from rayft.actors.database.statements.refused_writes import refusal_text
@@ -98,6 +99,8 @@ class ClusterStatus:
     blocked: tuple[int, ...] = ()  # the servers to or from which messages are held up
     # The servers that get more work than they can do. They are healthy, so this is no problem.
     overloaded: tuple[int, ...] = ()
+    # Why a server's host is outside the common Ray cluster, which is no problem either.
+    apart: dict[int, str] = field(default_factory=dict)
     transitions: tuple[str, ...] = ()  # the unfinished changes of secrets, which are no problems
 
     @property
@@ -210,10 +213,22 @@ def status_of(
     )
     status = replace(status, overloaded=tuple(s.id for s in shown if (s.id, "overload") in used))
     status = replace(status, transitions=tuple(transitions))
+    status = _with_hosts(status, used)
     if leader is None or not current or not any(server.zone for server in shown):
         return status
     working = {server.id: server.zone for server in shown if server.id in current}
     return replace(status, zone_tolerance=zone_tolerance(working, len(voters), current - serving))
+
+
+def _with_hosts(status: ClusterStatus, used: Mapping[tuple[int, str], Any]) -> ClusterStatus:
+    """Add what the supervisors report about their hosts."""
+    reports = host_reports((*key, value) for key, value in used.items())
+    problems = [
+        f"server {server_id}: {report['host_problem']}"
+        for server_id, report in reports.items()
+        if "host_problem" in report
+    ]
+    return replace(status, problems=(*status.problems, *problems), apart=hosts_apart(reports))
 
 
 def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
@@ -261,6 +276,7 @@ def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
     judged = [status.zone_tolerance for status in groups.values()]
     whole["zone_tolerance"] = asdict(worst_of(judged)) if any(judged) else None
     whole["transitions"] = sorted({one for status in groups.values() for one in status.transitions})
+    whole["apart"] = {host: why for one in groups.values() for host, why in one.apart.items()}
     whole["groups"] = []
     for number, status in groups.items():
         summary = _sentences(status.state(f"group {number}"), status.zone_loss(f"group {number}"))

@@ -39,6 +39,7 @@ from rayft.actors.base.errors import (
     ServerRemoved,
 )
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
+from rayft.actors.base.host_report import host_items
 from rayft.actors.base.installation import installation
 from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.databases.catalog import Catalog
@@ -120,6 +121,7 @@ class ServerProcess:
         self._turned_away: dict[int, Introduction] = {}
         self._refused_by: dict[int, str] = {}
         self._restart_wanted = threading.Event()
+        self._host_report: dict[str, str] = {}
         self._is_asked_to_stop = False
         self._secrets_watch = SecretsWatch(settings.bolt_files)
         self._secrets = SecretsReport(0.0)  # replaced at each sweep
@@ -445,6 +447,9 @@ class ServerProcess:
     def gateway_silent(self, name: str) -> None:
         self._assembly.note_silent_gateway(name)
 
+    def report_host(self, report: dict[str, str]) -> None:
+        self._host_report = report
+
     def status(self) -> dict[str, Any] | None:
         """The server's status for the supervisor and the handle; ``None`` unless it runs."""
         if not self._incarnation or self._verdict is not None:
@@ -455,6 +460,8 @@ class ServerProcess:
         )
         status["stopping"] = self._is_asked_to_stop or self._restart_wanted.is_set()
         status["needs_restart"] = self._secrets.needs_restart
+        if self._host_report:
+            status["host"] = self._host_report
         return status | {"catalog": catalog.encode()} if catalog.version else status
 
     # ----------------------------------------------------------------- threads
@@ -539,7 +546,11 @@ class ServerProcess:
             machine,
             self._directory,
             self._assembly.fleet,
-            [*self._assembly.health.storage_items(), *self._secrets.storage_items()],
+            [
+                *self._assembly.health.storage_items(),
+                *host_items(self._host_report),
+                *self._secrets.storage_items(),
+            ],
         )
 
 
