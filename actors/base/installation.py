@@ -5,7 +5,7 @@ from __future__ import annotations
 import platform
 import sys
 
-import pytz
+import pytz  # type: ignore[import-untyped]
 
 __all__ = ["INSTALLATION_COLUMNS", "installation"]
 
