@@ -344,14 +344,15 @@ def _how_many(plan: LaunchPlan) -> str:
 def _inspect_directories(plan: LaunchPlan) -> None:
     """Check this host's data directory before anything is started.
 
-    Raises ``DirectoryRefused`` if it is not this server's, or if the server was removed from its
-    cluster. The host of Ray's head may start even after its server's removal.
+    Raises ``DirectoryRefused`` if it is not this server's, was rolled back, or if the server was
+    removed. The host of Ray's head may start even after its server's removal.
     """
     if plan.mode != "one":  # a local cluster's directories were already read to make the plan
         return
-    from rayft.actors.database.storage.data_directory import removed_text
+    from rayft.actors.database.storage.data_directory import check_not_rolled_back, removed_text
 
     server = plan.servers[0]
+    check_not_rolled_back(server.directory, server.member.server_id)
     if _is_removed(plan) and server.member != plan.coordination.members[0]:
         raise DirectoryRefused(removed_text(server.member.server_id, server.directory))
 

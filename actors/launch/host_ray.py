@@ -24,6 +24,7 @@ from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import Member
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.bridge import RemoteActor
+from rayft.actors.database.rpc.host_secrets import check_certificate
 from rayft.actors.database.rpc.ray_registry import ray_token, uses_tls
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.discovery import actor_names
@@ -99,6 +100,7 @@ class HostRay:
         """
         if not ray_node.wait_for_own_address(self._member, self._stopped, self._report):
             return False
+        check_certificate(ray_node.address_of(self._member.host))
         patience = self._patience(is_restart=is_restart)
         self._choice = HeadChoice(None, failure) if failure else self._wait_for_head(patience)
         if self._stopped.is_set():

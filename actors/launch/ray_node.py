@@ -141,12 +141,10 @@ _SMALL_LOGS = {
 
 
 def prepare_node(durability_directory: Path) -> None:
-    """Choose the token and the settings with which this host calls heads and starts its node.
+    """Choose the token and the settings with which this host calls heads and starts its node."""
+    from rayft.actors.database.rpc.host_secrets import use_host_secrets  # it loads OpenSSL
 
-    Raises:
-        RayftError: a file for TLS is missing.
-    """
-    _check_tls(os.environ)
+    use_host_secrets(durability_directory)
     _set(_PATIENT | _SMALL_LOGS)
     _ask_for_token()
     choose_token(durability_directory)
@@ -534,19 +532,6 @@ def _addresses(host: str) -> list[str]:
 def _set(values: Mapping[str, str]) -> None:
     for name, value in values.items():
         os.environ.setdefault(name, value)
-
-
-def _check_tls(environment: Mapping[str, str]) -> None:
-    """Check that Ray's TLS files exist, because Ray ends silently if one is missing."""
-    if environment.get("RAY_USE_TLS", "0").lower() not in ("1", "true"):
-        return
-    for name in ("RAY_TLS_SERVER_CERT", "RAY_TLS_SERVER_KEY", "RAY_TLS_CA_CERT"):
-        file = environment.get(name, "")
-        if not file or not os.access(file, os.R_OK):
-            raise RayftError(
-                f"RAY_USE_TLS is set, and {name} does not name a readable "
-                f"file{f' ({file})' if file else ''}. SECURITY.md says how to make certificates."
-            )
 
 
 def _ask_for_token() -> None:

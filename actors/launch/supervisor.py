@@ -59,6 +59,7 @@ from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.group_plans import group_plans
 from rayft.actors.launch.host_ray import HostRay
 from rayft.actors.launch.options import LaunchPlan
+from rayft.actors.launch.ray_renewal import wait_for_renewal
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
 from rayft.actors.launch.server_plan import ServerPlan
 from rayft.actors.platform.placement import on_node
@@ -218,6 +219,7 @@ class Supervisor:
             self._neighbours.find(self._all_places())
             self._look_at_members()
             self._in_background(self._keep_searching)
+            self._in_background(self._renew_certificate)
 
     def run(self, leader: tuple[int, int]) -> None:
         """Watch and replace the children until ``stopping`` is set.
@@ -413,6 +415,7 @@ class Supervisor:
             zone=self._plan.zones.of(server_id),
             group=plan.group,
             transport=self._plan.transport,
+            bolt_files=(self._plan.bolt.certificate_file, self._plan.bolt.key_file),
         )
         actor: Any = ray.remote(concurrency_groups=_SERVER_GROUPS)(ServerActor)  # type: ignore[call-overload]
         handle = actor.options(**self._placement("server", server_id, plan.group)).remote(settings)
@@ -690,6 +693,15 @@ class Supervisor:
             gateways = self._take_gateways(server_id)
             self._pending += len(servers) + len(gateways)
         self._in_background(self._renew, servers, gateways)
+
+    def _renew_certificate(self) -> None:
+        """Have this command restart when its Ray needs the renewed certificate."""
+
+        def actors() -> list[Introduction]:
+            return [*self._introductions(), *self._neighbours.known()]
+
+        if wait_for_renewal(self._plan.servers[0].member.server_id, actors, self.stopping):
+            self._renew_node("this host restarts, so that Ray reads the renewed certificate")
 
     def _renew(self, servers: list[Child], gateways: list[Child]) -> None:
         """Stop a host's servers and gateways gracefully, and start them again."""

@@ -33,6 +33,7 @@ __all__ = [
     "accepted_tokens",
     "allows_plaintext",
     "certificate_files",
+    "check_certificate",
     "is_tls_next",
     "next_token",
     "old_token",
@@ -77,16 +78,20 @@ class RayCertificate(NamedTuple):
         return expires - now < ahead and is_usable and self.is_superseded(files.loaded)
 
 
-def use_host_secrets(directory: Path, address: str) -> None:
-    """Set up the environment from a durability directory. Call this before Ray starts.
-
-    Raises:
-        RayftError: TLS is wanted, and its files cannot be used. Ray would end without a word.
-    """
+def use_host_secrets(directory: Path) -> None:
+    """Set up the environment from a durability directory. Call this before Ray is imported."""
     os.environ[_DIRECTORY] = str(directory.absolute())
-    os.environ[_ADDRESS] = address
     if is_tls_next():
         os.environ.update(zip(_TLS_FILES, _tls_paths(), strict=True), RAY_USE_TLS="1")
+
+
+def check_certificate(address: str) -> None:
+    """Check and note the certificate with which Ray is about to start at this host's address.
+
+    Raises:
+        RayftError: TLS is on, and its files cannot be used. Ray would end without a word.
+    """
+    os.environ[_ADDRESS] = address
     if uses_tls():
         os.environ[_RAY_CERTIFICATE] = json.dumps(RayCertificate.of(certificate_files().loaded))
 

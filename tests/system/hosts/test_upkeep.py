@@ -12,7 +12,7 @@ import pytest
 from tests.system.cluster.running import eventually
 from tests.system.hosts import why_not
 from tests.system.hosts.environments import NEWER_PYTHON, add_newer_python, newer_python
-from tests.system.hosts.upkeep import operated
+from tests.system.hosts.upkeep import Operator, operated
 
 pytestmark = [
     pytest.mark.slow,
@@ -20,6 +20,27 @@ pytestmark = [
     pytest.mark.timeout(5400),
     pytest.mark.skipif(bool(why_not()), reason=f"no hosts here: {why_not()}"),
 ]
+
+# What ``rayft status`` says of each server in the middle of a change.
+TRANSITIONS = {
+    "tls": "also talks to hosts without TLS",
+    "authority": "trusts 2 certificate authorities",
+    "token": "also accepts the old token",
+}
+
+
+def change_secret(operator: Operator, secret: str, rebooted: int) -> None:
+    with operator.step(f"a change of secrets ({secret})"):
+        operator.follow(f"begin_{secret}")
+        eventually(
+            lambda: operator.type("rayft status || true").count(TRANSITIONS[secret]) == 3,
+            "the status shows the transition",
+        )
+        operator.follow(f"finish_{secret}")
+        if secret == "tls":
+            operator.follow("renew_certificates")
+        operator.reboot(operator.rig[rebooted])
+        assert not operator.status()["transitions"]
 
 
 def test_every_recipe() -> None:
@@ -43,8 +64,12 @@ def test_every_recipe() -> None:
         ((_, python),) = operator.versions_of_tasks()
         assert f"python{python}".startswith(NEWER_PYTHON)
 
+        for secret, rebooted in zip(TRANSITIONS, (3, 1, 2), strict=True):
+            change_secret(operator, secret, rebooted)
+
         for old, new, rebooted in ((1, 4, 3), (2, 5, 5), (3, 6, 4)):
             with operator.step(f"host {new} replaces host {old}"):
+                operator.follow("certify_new_host", NEW_HOST=rig[new].address)
                 operator.replace(rig[old], rig[new])
                 operator.reboot(rig[rebooted])
 

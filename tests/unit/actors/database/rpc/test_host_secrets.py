@@ -22,7 +22,11 @@ from rayft.actors.database.rpc import channels, connection
 from rayft.actors.database.rpc.bridge import RemoteActor, Switchboard, bridge_secrets
 from rayft.actors.database.rpc.dial import _dial, dial
 from rayft.actors.database.rpc.frames import CallerKind, Greeting
-from rayft.actors.database.rpc.host_secrets import certificate_files, use_host_secrets
+from rayft.actors.database.rpc.host_secrets import (
+    certificate_files,
+    check_certificate,
+    use_host_secrets,
+)
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.secrets_watch import SecretsWatch
 
@@ -37,7 +41,7 @@ def data(tmp_path, monkeypatch):
     """The durability directory of a host that has started without TLS."""
     monkeypatch.setattr(os, "environ", {"RAY_AUTH_TOKEN": "a"})
     monkeypatch.setattr(channels, "HAS_UNIX_SOCKETS", False)
-    use_host_secrets(tmp_path, ADDRESS)
+    start(tmp_path)
     return tmp_path
 
 
@@ -54,9 +58,14 @@ def issue(data, days=(-1, 100), by=AUTHORITY, trusted=(AUTHORITY,), address=ADDR
         (data / "new").replace(data / "host_tls" / name)
 
 
+def start(data):
+    use_host_secrets(data)
+    check_certificate(ADDRESS)
+
+
 def start_with_tls(data, **options):
     issue(data, **options)
-    use_host_secrets(data, ADDRESS)
+    start(data)
 
 
 def listen(secrets=bridge_secrets):
@@ -139,7 +148,7 @@ def test_unusable_files_are_reported_before_they_prevent_a_start(data, mistake, 
     (problem,) = report().problems
     assert text in problem
     with pytest.raises(RayftError, match=text):
-        use_host_secrets(data, ADDRESS)
+        start(data)
 
 
 @pytest.mark.parametrize("is_allowed", [True, False])
@@ -253,5 +262,5 @@ def test_a_second_authority_is_shown(data):
     start_with_tls(data)
     issue(data, trusted=[AUTHORITY, OTHER_AUTHORITY])
     assert "rayft restart --rolling" in report().problems[0]
-    use_host_secrets(data, ADDRESS)
+    start(data)
     assert (report().problems, report().transitions) == ([], ["trusts 2 certificate authorities"])
