@@ -57,6 +57,7 @@ __all__ = [
     "PROCEDURE_NOT_FOUND",
     "REQUEST_INVALID",
     "REQUEST_INVALID_FORMAT",
+    "STATEMENT_ACCESS_MODE",
     "STATEMENT_ARGUMENT_ERROR",
     "STATEMENT_EXECUTION_FAILED",
     "STATEMENT_SYNTAX_ERROR",
@@ -115,6 +116,7 @@ MEMORY_POOL_OUT_OF_MEMORY = "Neo.TransientError.General.MemoryPoolOutOfMemoryErr
 NO_THREADS_AVAILABLE = "Neo.TransientError.Request.NoThreadsAvailable"
 
 # Statements
+STATEMENT_ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"
 STATEMENT_SYNTAX_ERROR = "Neo.ClientError.Statement.SyntaxError"
 STATEMENT_TYPE_ERROR = "Neo.ClientError.Statement.TypeError"
 STATEMENT_ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"

@@ -20,7 +20,7 @@ import threading
 from importlib import import_module
 from typing import Any
 
-__all__ = ["LazyModule", "import_packages", "was_reinstalled"]
+__all__ = ["LazyModule", "import_packages", "was_reinstalled", "with_restart_advice"]
 
 # One thread imports at a time. Python locks a module before its package, so two threads that enter
 # a package by different modules could each wait for the other.
@@ -52,6 +52,13 @@ def was_reinstalled() -> bool:
     return _installation() != _INSTALLATION
 
 
+def with_restart_advice(message: str) -> str:
+    """Add the remedy to an unexpected error's message, if modules of two releases may be mixed."""
+    if not was_reinstalled():
+        return message
+    return f"{message} Rayft was reinstalled while process {os.getpid()} ran. Restart that program."
+
+
 class LazyModule:
     """Stands for a module, which is imported when one of its names is first read. Thread-safe."""
 
@@ -68,10 +75,7 @@ class LazyModule:
                 module = import_module(self._name)
         except Exception as error:
             if was_reinstalled():
-                raise ImportError(
-                    f"Rayft was upgraded or removed while process {os.getpid()} was running. "
-                    "Restart that program."
-                ) from error
+                raise ImportError(with_restart_advice(f"{self._name} failed to load.")) from error
             raise
         self.__dict__ = vars(module)  # from now on, its names are found without this method
         return getattr(module, name)

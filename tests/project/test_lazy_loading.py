@@ -77,10 +77,11 @@ FEATURES = (
     [
         (FIRST_QUERY, 1_050, FEATURES),
         ("import rayft; rayft.connect", 200, ENGINE + FEATURES),
+        ("import rayft.actors.tools.client.shared", 220, ENGINE + FEATURES),
         ("import rayft.actors.cli.shell.command", 100, ENGINE),
         ("import rayft.actors.cli.administration_commands", 100, ENGINE),
     ],
-    ids=["first query", "connect", "shell", "status"],
+    ids=["first query", "connect", "guest", "shell", "status"],
 )
 def test_a_program_loads_few_modules(tmp_path, program, modules_max, unused):
     loaded = run(tmp_path, program)
@@ -151,6 +152,23 @@ def test_a_misspelt_name_is_compared_with_those_not_yet_loaded(tmp_path, mistake
             rayft.open("graph").query({mistake!r})
         """
     run(tmp_path, program)
+
+
+LEFT_BEHIND = """
+import sys, pytest, rayft
+db = rayft.open("graph")
+rayft._lazy_modules._INSTALLATION = None
+sys.modules["rayft.graph.registry"] = None
+sys.modules["rayft.actors.database.gateway.commands.execution"] = None
+for statement in ("RETURN apoc.coll.sum([1])", "SHOW DATABASES"):
+    with pytest.raises(rayft.QueryError, match="Restart that program"):
+        db.query(statement)
+"""
+
+
+@pytest.mark.extended
+def test_a_program_whose_files_were_replaced_is_told_to_restart(tmp_path):
+    run(tmp_path, LEFT_BEHIND)
 
 
 # The module's import goes on only once a fork has begun.

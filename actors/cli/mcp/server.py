@@ -16,7 +16,7 @@ from rayft.actors.base.formats import installed_version
 from rayft.actors.cli.mcp.tools import AgentTools
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.handle import Branch
-from rayft.graph.transactions.transaction import ACCESS_MODE
+from rayft.bolt import status as codes
 
 __all__ = ["mcp_server"]
 
@@ -33,7 +33,7 @@ def mcp_server(tools: AgentTools, *, writes: bool) -> MCPServer[Any]:
             # In the handle's own threads, a call that the client cancels stops its query.
             return await tools.db._aside.aside(lambda: tools.answer(tool))
         except RayftError as error:
-            is_write = isinstance(error, QueryError) and error.code == ACCESS_MODE
+            is_write = isinstance(error, QueryError) and error.code == codes.STATEMENT_ACCESS_MODE
             hint = f" {access}" if is_write else ""
             raise ToolError(tools.limits.bounded(f"{error}{hint}")) from None
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import traceback
 import uuid
 
+from rayft._lazy_modules import with_restart_advice
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import READ_ONLY
 from rayft.actors.database.rpc.redirects import Redirect
@@ -56,7 +57,9 @@ def for_client(error: BaseException) -> GraphError | BoltError:
     identity = uuid.uuid4().hex[:12]
     log.error("internal error", id=identity, trace="".join(traceback.format_exception(error)))
     return GraphError(
-        f"An internal error occurred. The server's log has the details under {identity}.",
+        with_restart_advice(
+            f"An internal error occurred. The server's log has the details under {identity}."
+        ),
         code="Neo.DatabaseError.General.UnknownError",
     )
 

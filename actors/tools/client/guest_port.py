@@ -93,4 +93,9 @@ def _await_acceptance(loan: socket.socket) -> None:
         raise ConnectionResetError("the serving process has ended")
 
 
-os.register_at_fork(after_in_child=lambda: [port.leave_to_parent() for port in _PORTS])
+def _after_fork() -> None:
+    for port in _PORTS:
+        port.leave_to_parent()
+
+
+os.register_at_fork(after_in_child=_after_fork)

@@ -29,10 +29,10 @@ from rayft.actors.tools.client.errors import NotReachable
 from rayft.actors.tools.client.handle import Database
 from rayft.actors.tools.client.handle_result import RowStream
 from rayft.actors.tools.client.parameters import packed
+from rayft.bolt import status as codes
 from rayft.bolt.framing import Deframer
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
-from rayft.graph.transactions.transaction import ACCESS_MODE
 
 if TYPE_CHECKING:
     from rayft.actors.launch.in_process import database as databases
@@ -85,7 +85,7 @@ class DirectoryConnection(BoltConnection):
         try:
             return super().answer(body)
         except Refused as error:
-            if self.read_only and error.code == ACCESS_MODE:
+            if self.read_only and error.code == codes.STATEMENT_ACCESS_MODE:
                 error.message = _READ_ONLY
             for flag, argument in _ARGUMENTS.items():
                 if flag in error.message:

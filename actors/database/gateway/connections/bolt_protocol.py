@@ -202,7 +202,7 @@ class BoltProtocol(asyncio.Protocol):
         if isinstance(step, Execute):
             client = self.session.client
             router = self._router.in_group(client.system_group)
-            return commands.execute(Caller(router, client, step.database), step)
+            return _execute(Caller(router, client, step.database), step)
         assert isinstance(step, ApplyDeferred)
         return step.change()
 
@@ -272,6 +272,11 @@ class BoltProtocol(asyncio.Protocol):
         """End the connection at once."""
         if self._transport is not None:
             self._transport.abort()
+
+
+async def _execute(caller: Caller, step: Execute) -> Any:
+    """Load the commands inside the task, so that a failed import is reported to the client."""
+    return await commands.execute(caller, step)
 
 
 def _audit(trail: AuditTrail, answers: list[AnsweredRequest]) -> None:

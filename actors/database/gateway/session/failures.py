@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from rayft._lazy_modules import with_restart_advice
 from rayft.actors.base.errors import NoLeader, NotDone, OutcomeUnknown, Overloaded, RayftError
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster import error_texts
@@ -104,4 +105,5 @@ def _code_and_message(error: Exception) -> tuple[str, str]:
         case RayftError():
             return codes.UNKNOWN_ERROR, str(error)
     log.error("internal error in a Bolt session", exc_info=error)
-    return codes.UNKNOWN_ERROR, "An internal error occurred; the gateway's log has the details."
+    message = "An internal error occurred; the gateway's log has the details."
+    return codes.UNKNOWN_ERROR, with_restart_advice(message)
