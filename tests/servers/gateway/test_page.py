@@ -16,6 +16,7 @@ from tests.servers.gateway.browser import (
     memory_shortage,
     opened_page,
     run_query,
+    suggested,
     wait_for_rest,
 )
 from tests.servers.gateway.running import GatewayProcess
@@ -38,15 +39,19 @@ def page(gateway: GatewayProcess) -> Iterator[Any]:
         opened.on("pageerror", lambda error: complaints.append(str(error)))
         opened.on("console", lambda message: complaints.append(message.text))
         opened.goto(f"http://127.0.0.1:{gateway.port}/")
-        opened.get_by_label("User").fill("ada")
-        opened.get_by_label("Password", exact=True).fill("secret")
-        opened.get_by_role("button", name="Log in").click()
+        log_in(opened)
         opened.get_by_role("button", name="Load the example graph").click()
         opened.get_by_role("img", name="Graph of 33 nodes and 40 relationships").wait_for()
         yield opened
     # Of queries that fail, and of a server that does not answer.
     expected = "Failed to load resource: "
     assert [text for text in complaints if not text.startswith(expected)] == []
+
+
+def log_in(page: Any) -> None:
+    page.get_by_label("User").fill("ada")
+    page.get_by_label("Password", exact=True).fill("secret")
+    page.get_by_role("button", name="Log in").click()
 
 
 def newest(page: Any) -> Any:
@@ -412,6 +417,33 @@ def test_the_other_views(page: Any) -> None:
     page.get_by_role("link", name="Schema").click()
     page.locator(".schema table").get_by_role("button", name="Person").click()
     page.get_by_role("img", name="Graph of 12 nodes").wait_for()
+
+
+def test_the_lines_of_a_text_are_shown_as_lines(page: Any) -> None:
+    run_query(page, r"RETURN 'a\nb' AS two, '1\n2\n3\n4\n5' AS five, 'a\\nb' AS one")
+    values = newest(page).locator("tbody .value")
+    assert values.all_inner_texts() == ['"a\nb"', '"1\n2\n3\n4… Show all', r'"a\\nb"']
+    click(page, "Show all")
+    assert values.locator(".all").inner_text() == '"1\n2\n3\n4\n5"'
+
+
+def test_the_graph_says_that_it_loads_and_tells_namesakes_apart(page: Any) -> None:
+    run_query(page, "UNWIND ['a', 'b'] AS file CREATE (:Symbol {name: 'decode', n: 1, file: file})")
+    page.reload()  # so that the view has no picture yet
+    log_in(page)
+    seen: list[str] = []
+
+    def look(route: Any) -> None:
+        seen.append(page.inner_text("main"))
+        route.fallback()
+
+    with intercepted(page, look):
+        page.get_by_role("link", name="Graph", exact=True).click()
+        page.locator(".place canvas").wait_for()
+        details = suggested(page, "decode").locator("small").all_inner_texts()
+    run_query(page, "MATCH (s:Symbol) DELETE s")
+    assert "Loading the graph…" in seen
+    assert sorted(details) == ["file: a", "file: b"]
 
 
 def test_the_progress_of_an_import_is_not_shown_as_data(page: Any) -> None:

@@ -8,13 +8,18 @@ const ABBREVIATED = { items: 12, firstItems: 3 };
 const WHOLE = { items: Infinity };
 // The length, in characters, up to which a value stays on one line.
 const SHORT_CHARACTERS = 28;
+const LINES_MAX = 4; // of an abbreviated text
 
 /** The element for a typed value. It starts abbreviated if it is longer than `characters`. */
 export function valueView(typed, characters = 300) {
   const parts = [];
   let [length, isCut] = [0, false];
-  for (const [kind, piece] of tokens(typed, ABBREVIATED)) {
-    const room = characters - length;
+  // A text of several lines is shown as it reads. Within a list or a map, it stays a literal.
+  const lines = typed.$type === "String" ? typed._value.split(/\r?\n/, LINES_MAX + 1) : [];
+  const asWritten = lines.length > 1 && `"${typed._value.replaceAll("\r\n", "\n")}"`;
+  const firstLines = lines.length > LINES_MAX ? lines.slice(0, -1).join("\n").length + 1 : Infinity;
+  for (const [kind, piece] of asWritten ? [["string", asWritten]] : tokens(typed, ABBREVIATED)) {
+    const room = Math.min(characters, firstLines) - length;
     length += piece.length;
     isCut ||= kind === "omitted" || piece.length > room;
     if (piece.length > room) {
@@ -22,17 +27,18 @@ export function valueView(typed, characters = 300) {
       parts.push(h("span", { class: "omitted" }, "…"));
       break;
     }
-    const isShort = piece.length <= SHORT_CHARACTERS;
+    const isShort = !asWritten && piece.length <= SHORT_CHARACTERS;
     parts.push(kind ? h("span", { class: isShort ? `${kind} short` : kind }, piece) : piece);
   }
-  const element = h("div", { class: `value ${length > SHORT_CHARACTERS ? "long" : "short"}` });
+  const isLong = asWritten || length > SHORT_CHARACTERS;
+  const element = h("div", { class: `value ${isLong ? "long" : "short"}` });
   element.style.setProperty("--length", `${length}ch`);
   const toggle = (title, action) => [" ", button(title, action, { class: "link short" })];
   const showPart = () => fill(element, parts, isCut && toggle("Show all", showAll));
   const showAll = () =>
     fill(
       element,
-      h("div", { class: "all", tabindex: "0" }, literal(typed)),
+      h("div", { class: "all", tabindex: "0" }, asWritten || literal(typed)),
       toggle("Show less", showPart),
     );
   showPart();

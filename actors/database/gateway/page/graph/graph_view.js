@@ -16,6 +16,7 @@ const WHOLE = [
 const SMALL = { nodes: 300, links: 3_000 };
 // A larger graph is sampled. Each node gets this area of the window, so that captions are readable.
 const PIXELS_PER_NODE = 20_000;
+const NO_NODES = "There are no nodes yet.";
 
 export class GraphView {
   #drawn = null; // the panel, and the totals of the graph when it was made
@@ -35,6 +36,18 @@ export class GraphView {
   }
 
   async shown() {
+    const notice = h("p", { class: "card", role: "status" }, "Loading the graph…");
+    if (!this.#drawn?.panel.element.parentElement) this.place.replaceChildren(notice);
+    try {
+      await this.#draw();
+      notice.textContent = NO_NODES; // unless a picture has replaced the notice
+    } catch (error) {
+      notice.textContent = "The graph could not be loaded.";
+      throw error;
+    }
+  }
+
+  async #draw() {
     await refreshCatalog();
     const { database } = chosen;
     const totals = { nodes: catalog.nodeCount, links: catalog.relationshipCount };
@@ -68,9 +81,7 @@ export class GraphView {
       if (!keepsDraft) updateDraft(panel);
     });
     panel.show({ keepPlaces: true });
-    this.place.replaceChildren(
-      panel.size ? panel.element : h("p", { class: "card" }, "There are no nodes yet."),
-    );
+    this.place.replaceChildren(panel.size ? panel.element : h("p", { class: "card" }, NO_NODES));
   }
 }
 

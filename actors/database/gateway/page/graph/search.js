@@ -24,7 +24,7 @@ const KEY_NAME = /(id|key|code)$/i;
 const INDEXES = `SHOW INDEXES YIELD name, type, entityType, state, labelsOrTypes, properties, owningConstraint
 WHERE entityType = 'NODE' AND state = 'ONLINE' AND type IN ['RANGE', 'TEXT', 'FULLTEXT']`;
 
-/** @typedef {{id: string, labels: string[], properties: Record<string, any>, key: string, rank: number}} Match */
+/** @typedef {{id: string, labels: string[], properties: Record<string, any>, key: string, uniqueKeys: string[], rank: number}} Match */
 
 /** Reads which properties and indexes of a database can be searched. @param {string} database */
 export async function searchable(database) {
@@ -181,5 +181,5 @@ function matchOf(
     .filter(([, { $type }]) => $type === "String" || $type === "Integer")
     .map(([key, { _value }]) => ({ key, rank: rankOf(key, _value) }))
     .sort((a, b) => a.rank - b.rank);
-  return { id, labels, properties, ...best };
+  return { id, labels, properties, uniqueKeys: Object.keys(properties).filter(isUnique), ...best };
 }

@@ -7,6 +7,8 @@ import { captionOf, decidingLabel, styleOf, swatch } from "../picture/label_styl
 import { FOUND_MAX, search, searchable } from "./search.js";
 
 const PAUSE_MS = 200; // the search begins after this pause in typing
+const TELLING_KEYS_MAX = 3;
+const VALUE_CHARACTERS = 80;
 
 let lists = 0;
 
@@ -122,7 +124,7 @@ export class Suggestions {
           "aria-selected": String(index === this.#picked),
           onclick: () => this.#take([match]),
         },
-        described(match),
+        described(match, this.#matches),
       );
     fill(this.list, this.#matches.map(option));
     this.input.setAttribute("aria-activedescendant", this.list.children[this.#picked]?.id ?? "");
@@ -156,11 +158,46 @@ export class Suggestions {
   }
 }
 
-/** A node's caption and label, and the matching value if that is not the caption. */
-function described(match) {
+const captionFor = (match) => captionOf(match, styleOf(decidingLabel(match.labels)).captionKey);
+const textAt = ({ properties }, key) =>
+  Object.hasOwn(properties, key) ? text(properties[key]) : "";
+
+/** The properties that tell a node from the matches with the same caption, unique keys first. */
+function tellingKeys(match, matches) {
+  let namesakes = matches.filter(
+    (other) =>
+      decidingLabel(other.labels) === decidingLabel(match.labels) &&
+      captionFor(other) === captionFor(match),
+  );
+  const isBrief = (key) =>
+    !["List", "Map", "Vector"].includes(match.properties[key].$type) &&
+    textAt(match, key).length <= 4 * VALUE_CHARACTERS;
+  const keys = [];
+  for (const key of [...match.uniqueKeys, ...Object.keys(match.properties).filter(isBrief)]) {
+    const equal = namesakes.filter((other) => textAt(other, key) === textAt(match, key));
+    if (equal.length < namesakes.length) keys.push(key);
+    namesakes = equal;
+  }
+  return keys.slice(0, TELLING_KEYS_MAX);
+}
+
+/** Long keys, such as paths, often differ only near their ends. */
+function withoutMiddle(value) {
+  const letters = [...value];
+  if (letters.length <= VALUE_CHARACTERS) return value;
+  const head = VALUE_CHARACTERS / 4;
+  return [...letters.slice(0, head), "…", ...letters.slice(head - VALUE_CHARACTERS)].join("");
+}
+
+/** A node's caption and label, what tells it apart, and the matching value if that is another. */
+function described(match, matches) {
   const label = decidingLabel(match.labels);
-  const caption = captionOf(match, styleOf(label).captionKey);
-  const value = match.key ? shorten(text(match.properties[match.key]), 80) : caption;
+  const caption = captionFor(match);
+  const details = new Map(
+    tellingKeys(match, matches).map((key) => [key, withoutMiddle(textAt(match, key))]),
+  );
+  const matching = match.key ? shorten(textAt(match, match.key), VALUE_CHARACTERS) : caption;
+  if (matching !== caption && !details.has(match.key)) details.set(match.key, matching);
   return [
     h(
       "div",
@@ -169,6 +206,6 @@ function described(match) {
       h("span", {}, caption),
       h("span", { class: "count" }, shorten(label, 24)),
     ),
-    value !== caption && h("small", { class: "faint" }, `${match.key}: ${value}`),
+    ...Array.from(details, ([key, value]) => h("small", { class: "faint" }, `${key}: ${value}`)),
   ];
 }
