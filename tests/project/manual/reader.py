@@ -182,6 +182,7 @@ ELSEWHERE = {
     ("ai-tools.md", "library"): (2, "tests/project/manual/test_integrations.py"),
     ("containers.md", "docker"): (1, "tests/system/hosts/test_guides_on_hosts.py"),
     ("containers.md", "variables"): (1, "tests/project/manual/test_integrations.py"),
+    ("from-kuzu.md", "library"): (1, "tests/project/manual/test_from_kuzu.py"),
     ("graph-data-science.md", "library"): (1, "tests/project/manual/test_integrations.py"),
     ("installation.md", "install"): (1, "tests/system/hosts/test_guides_on_hosts.py"),
     ("learning.md", "library"): (1, "tests/system/cluster/test_learning.py"),

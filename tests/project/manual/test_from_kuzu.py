@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 import rayft
+from tests.unit.actors.tools.transfer.kuzu.kuzu_exports import record
 
 GUIDE = Path(__file__).parents[3] / "docs/guides/from-kuzu.md"
 ROWS = re.findall(r"^\| `(.+?)` \| `(.+?)` \| `(.+?)` \|", GUIDE.read_text("utf-8"), re.MULTILINE)
@@ -39,3 +42,36 @@ def test_the_answers_of_ladybug():
     connection.execute(GRAPH)
     found = {query: json.dumps(connection.execute(query).get_all()[0][0]) for query, _, _ in ROWS}
     assert found == {query: theirs for query, theirs, _ in ROWS}
+
+
+@pytest.mark.slow
+def test_the_export_of_a_table_with_several_pairs_of_ends(tmp_path):
+    ladybug = pytest.importorskip("ladybug")
+    second_pair = "MATCH (a:Person {id: 1}), (c:`Big City`) CREATE (a)-[:LIKES {stars: 5}]->(c)"
+    pairs = ", FROM Person TO `Big City`, FROM Post TO Post"
+    with (
+        ladybug.Database(str(tmp_path / "graph.lbug"), buffer_pool_size=1 << 27) as database,
+        ladybug.Connection(database) as connection,
+    ):
+        for statement in (*record.STATEMENTS.replace("{more}", pairs).split(";"), second_pair):
+            connection.execute(statement)
+        with pytest.raises(RuntimeError, match="connects multiple node pairs"):
+            connection.execute(f"EXPORT DATABASE '{tmp_path}/refused'")
+    (program,) = re.findall(
+        r"library -->\n```python\n(.*?)```", GUIDE.read_text("utf-8"), re.DOTALL
+    )
+    subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=True, timeout=120)
+
+    def imported(folder, addition="RETURN 1"):
+        with rayft.open() as db:
+            db.query("ALTER DATABASE neo4j SET OPTION nestedProperties true")
+            db.import_files(folder)
+            db.query(addition)
+            return db.query(
+                "MATCH (a) OPTIONAL MATCH (a)-[r]->(b) "
+                "RETURN labels(a), properties(a), type(r), properties(r), labels(b), b.id "
+                "ORDER BY labels(a), a.id, type(r)"
+            ).data()
+
+    whole_export = Path(record.__file__).with_name("ladybug")
+    assert imported(tmp_path / "exported") == imported(whole_export, second_pair)
