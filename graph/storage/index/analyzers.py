@@ -1,4 +1,4 @@
-"""The analyzers of full-text indexes, which split texts into terms. They have Neo4j's names.
+"""The analyzers of full-text indexes, which split texts into terms. Most have Neo4j's names.
 
 The standard analyzers follow Unicode's word boundaries (UAX #29). Each Han or Hiragana character is
 a term. Letters and digits form words, including inner punctuation (``can't``, ``3.14``,
@@ -90,6 +90,13 @@ _ADDRESSES = regex.compile(
     rf"\w+://\S*[\w/]|[\w.+-]+@[\w-]+(?:\.[\w-]+)+|{_WORDS.pattern}", regex.V1
 )
 _CJK_RUNS = regex.compile(r"[\p{Han}\p{Hiragana}\p{Katakana}\p{Hangul}ー]+")
+_IDENTIFIERS = regex.compile(rf"[\p{{Han}}\p{{Hiragana}}]|[\p{{Katakana}}ー]+|{_PART}", regex.V1)
+_UPPER = r"(?:[\p{Lu}\p{Lt}]\p{M}*+)"
+# An acronym's plural ("URLs", but not "URLIsValid"), an acronym, a word, or a number.
+_IDENTIFIER_PARTS = regex.compile(
+    rf"{_UPPER}{{2,}}+(?:(?<![AI])s(?!\p{{Ll}})|s(?!\p{{L}}))|{_UPPER}+(?!\p{{Ll}})"
+    rf"|{_UPPER}?[^\p{{Lu}}\p{{Lt}}\p{{Nd}}_]+|\p{{Nd}}+"
+)
 # Clitics to strip from words: articles, pronouns and endings attached by an apostrophe, as in
 # "l'eau" or "John's".
 _CLITICS: Final = {
@@ -131,6 +138,21 @@ def _letters(text: str) -> list[str]:
 
 def _addresses(text: str) -> list[str]:
     return _ADDRESSES.findall(lower(text))  # type: ignore[no-any-return]
+
+
+def _identifiers(text: str) -> list[str]:
+    """Split identifiers into their words. One of several words is also a term as a whole."""
+    terms: list[str] = []
+    for identifier in _IDENTIFIERS.findall(text):
+        parts = _IDENTIFIER_PARTS.findall(identifier)
+        terms += map(lower, parts)
+        if len(parts) > 1:
+            terms.append(_joined(identifier))
+    return terms
+
+
+def _joined(identifier: str) -> str:
+    return lower(identifier).replace("_", "")
 
 
 def _pairs(text: str) -> list[str]:
@@ -225,6 +247,12 @@ ANALYZERS: Final = {
             "Chinese, Japanese and Korean by pairs of characters.",
             _plain(_pairs),
             normalize=case_folding.lower_narrow,
+        ),
+        Analyzer(
+            "code",
+            "Identifiers in camelCase, snake_case or with dots, and the words in them.",
+            _plain(_identifiers),
+            normalize=_joined,
         ),
         Analyzer(
             "english",

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import chain
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
@@ -32,13 +32,14 @@ from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.state_machine.gathered import apply_logged
+from rayft.actors.database.state_machine.index_formats import check_index_formats
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set import Step, WriteSet
+from rayft.graph.storage.write_set import CreateIndex, Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import hashed
 from rayft.graph.storage.writes.constraints import Claims
@@ -78,6 +79,7 @@ class CommitPipeline:
         room: RoomWatch,
         long_writes: LongWrites,
         would_stage: Callable[[ServerDatabase, int], bool],
+        log_format: int,
     ) -> None:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
@@ -93,6 +95,7 @@ class CommitPipeline:
         self._room = room
         self.long_writes = long_writes
         self._would_stage = would_stage
+        self._log_format = log_format
 
     def newest(self) -> Root:
         """The graph with all accepted writes. It is read-only, and valid until the next write."""
@@ -217,6 +220,9 @@ class CommitPipeline:
             if author is not None:
                 self._capture(fork or self.newest(), write_set, author)
                 part.encoded = b""
+            if self._log_format < formats.NEWEST and write_set.has_schema:
+                indexes = (step.spec for step in write_set.steps if isinstance(step, CreateIndex))
+                check_index_formats(indexes, self._log_format)
             if not part.encoded:
                 part.encoded = pack(write_set) or encode(write_set, matrices=True)
             check_size(size := size + len(part.encoded))

@@ -452,7 +452,13 @@ class Writer:
     def _pipeline(self, database: ServerDatabase, entry: DraftEntry) -> CommitPipeline:
         captures = partial(capture, self._executor, self._host.server_id)
         return CommitPipeline(
-            database, entry, captures, self.room, self.long_writes, self._would_stage
+            database,
+            entry,
+            captures,
+            self.room,
+            self.long_writes,
+            self._would_stage,
+            self._replica.format,
         )
 
     def commit_alone(self, database: ServerDatabase, write: Write) -> list[bytes]:

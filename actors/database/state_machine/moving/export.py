@@ -14,10 +14,12 @@ from typing import Final
 
 from msgspec import msgpack, structs
 
+from rayft.actors.base import formats
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.moves.manifest import MoveManifest
 from rayft.actors.database.moves.protocol import Fetch, MoveAnswer, MoveStage
 from rayft.actors.database.past.space import used_bytes
+from rayft.actors.database.state_machine.index_formats import check_index_formats
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.damage import DamageError
@@ -64,6 +66,7 @@ class Export:
         self.piece = -1  # the number of the newest piece
         self.answer: MoveAnswer | None = None  # the current piece; None while it is being built
         self.round_bytes = 0  # the size of the database's graph when the newest round began
+        self._target_format = first.target_format
         self._known = set(split_names(first.known))
         self._walked: set[bytes] = set()  # the blocks of stored graphs that were already visited
         self._round: Iterator[None] | None = None
@@ -102,6 +105,8 @@ class Export:
     def _write(self, roots: Roots, manifest: MoveManifest | None) -> Iterator[None]:
         tops = {}
         for number, root in roots.items():
+            if self._target_format < formats.NEWEST:
+                check_index_formats(opened(root, unfilled_index).indexes(), self._target_format)
             tops[number] = yield from self._write_root(root)
         if manifest is not None:
             listing = DirectoryWriter()
