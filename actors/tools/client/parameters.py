@@ -43,6 +43,10 @@ def packed(parameters: Mapping[str, Any], dialect: Dialect) -> bytes:
             for name in converted:  # find the parameter that cannot be sent
                 pack(converted[name])
             raise
+    except RecursionError:
+        raise ParameterError(
+            f"parameter ${name!s:.200} cannot be sent: it contains itself, or is nested too deeply"
+        ) from None
     except _UNSENDABLE as error:
         reason = getattr(error, "message", None) or error
         raise ParameterError(f"parameter ${name!s:.200} cannot be sent: {reason}") from None

@@ -7,8 +7,10 @@ imported before a program has passed one of its frames.
 
 from __future__ import annotations
 
+import os
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import fields, is_dataclass
 from decimal import Decimal
 from functools import lru_cache, partial
 from itertools import accumulate, chain
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
 else:
     arrow_values = LazyModule("rayft.actors.tools.data_frames.arrow_values")
 
-__all__ = ["Frame", "FrameError", "cell_value", "is_frame", "series_values"]
+__all__ = ["Frame", "FrameError", "cell_value", "fields_as_map", "is_frame", "series_values"]
 
 # Returns the values of one column for the rows from ``start`` up to ``stop``.
 Reader = Callable[[int, int], Sequence[Any]]
@@ -81,7 +83,7 @@ class Frame:
             readers = (partial(_arrow_values, column) for column in table.columns)
             columns, count = list(zip(table.schema.names, readers, strict=True)), table.num_rows
         elif isinstance(frame, list | tuple | Iterator):
-            rows = list(frame)
+            rows = [row if type(row) is dict else fields_as_map(row) for row in frame]
             columns, count = _dictionary_columns(rows), len(rows)
         else:
             raise FrameError(
@@ -150,10 +152,28 @@ def series_values(value: Any) -> list[Any] | None:
 
 
 def cell_value(cell: Any) -> Any:
-    """Convert a decimal to a number, and pandas' intervals and periods to text."""
+    """Convert a decimal to a number, and paths and pandas' intervals and periods to text."""
+    if isinstance(cell, os.PathLike):
+        return os.fsdecode(cell)
     if isinstance(cell, Decimal):
         return arrow_values.decimal_value(cell)
     return str(cell) if _library(cell, _TEXT_CLASSES) else cell
+
+
+def fields_as_map(value: Any) -> Any:
+    """Convert an instance of a dataclass to a dictionary. Other values are returned unchanged.
+
+    Rayft's own dataclasses, such as nodes and vectors, are values of their own types.
+    """
+    names = _field_names(value.__class__)
+    return value if names is None else {name: getattr(value, name) for name in names}
+
+
+@lru_cache(maxsize=256)
+def _field_names(kind: type) -> tuple[str, ...] | None:
+    if not is_dataclass(kind) or kind.__module__.partition(".")[0] in ("rayft", "neo4j"):
+        return None
+    return None if issubclass(kind, Mapping) else tuple(field.name for field in fields(kind))
 
 
 def _library(value: Any, classes: tuple[str, ...]) -> str:

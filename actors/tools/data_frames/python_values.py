@@ -6,11 +6,13 @@ pandas Timestamp, Timedelta, NaT and NA      temporal values, null
 Series, indexes and arrays                   lists, with null for a missing value
 frames of pandas, polars and Arrow           lists with a map for each row
 any Mapping, set, range, generator's list    maps and lists
+dataclasses; paths                           maps of their fields; strings
 """
 
 from __future__ import annotations
 
 import datetime as native
+import os
 from collections.abc import Mapping, Sequence, Set
 from fractions import Fraction
 from functools import lru_cache
@@ -20,7 +22,13 @@ import numpy as np
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.actors.tools.data_frames.frame import Frame, cell_value, is_frame, series_values
+from rayft.actors.tools.data_frames.frame import (
+    Frame,
+    cell_value,
+    fields_as_map,
+    is_frame,
+    series_values,
+)
 from rayft.graph.values.temporal.from_python import PYTHON_TEMPORALS, temporal_from_python
 
 __all__ = ["plain"]
@@ -83,7 +91,10 @@ def _of_other(value: Any) -> Any:
         return {key: plain(item) for key, item in value.items()}
     if isinstance(value, (Set, Sequence)) and not isinstance(value, (str, bytes, bytearray)):
         return value if isinstance(value, Point) else [plain(item) for item in value]
-    return value
+    if isinstance(value, os.PathLike):
+        return os.fsdecode(value)
+    converted = fields_as_map(value)
+    return value if converted is value else plain(converted)
 
 
 def _of_numpy(value: Any) -> Any:

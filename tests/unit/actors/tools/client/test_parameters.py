@@ -5,12 +5,15 @@ from __future__ import annotations
 import datetime as native
 import decimal
 from collections import OrderedDict, namedtuple
+from dataclasses import dataclass
+from pathlib import Path
 from zoneinfo import ZoneInfo
 
 import numpy as np
 import pytest
 from neo4j.time import Date, DateTime, Duration, Time
 
+import rayft
 from rayft.actors.tools.client.parameters import ParameterError, packed
 from rayft.bolt.records import decode_parameters
 from rayft.bolt.versions import PROTOCOLS
@@ -60,6 +63,31 @@ def arrived(value: object) -> object:
 )
 def test_values(given: object, expected: object) -> None:
     assert arrived(given) == expected
+
+
+@dataclass(slots=True)
+class Symbol:
+    file: Path
+    parent: object = None
+
+
+def test_dataclasses_and_paths() -> None:
+    inner = Symbol(Path("a/b.py"), native.date(1, 1, 1))
+    outer = Symbol(Path("c"), [inner])
+    assert arrived(outer) == {"file": "c", "parent": [{"file": "a/b.py", "parent": Date(1, 1, 1)}]}
+    inner.parent = outer
+    for wrong, reason in ((outer, "contains itself"), (Symbol, "type"), (Path("\udcff"), "sent")):
+        with pytest.raises(ParameterError, match=reason):
+            arrived(wrong)
+
+
+@pytest.mark.extended
+def test_dataclasses_are_rows() -> None:
+    with rayft.open() as db:
+        db.import_nodes([Symbol(Path("a.py"))], "S", key="file")
+        db.write([Symbol(Path("a.py"), Path("b"))], "MATCH (s {file: row.file}) SET s = row")
+        (node,) = db.query("MATCH (s:S) RETURN s").single()
+        assert dict(node) == {"file": "a.py", "parent": "b"}
 
 
 def test_a_moment_keeps_its_zone() -> None:
