@@ -49,6 +49,8 @@ if TYPE_CHECKING:
     )
     from rayft.actors.tools.client.public_names import open as open
 
+    __version__: str
+
 # ``open`` is public, too. It is left out so that ``from rayft import *`` does not hide Python's.
 __all__ = [
     "Branch",
@@ -83,12 +85,16 @@ __all__ = [
 
 
 def __dir__() -> list[str]:
-    return sorted({*globals(), *__all__, "open"})
+    return sorted({*globals(), *__all__, "__version__", "open"})
 
 
 if not TYPE_CHECKING:  # a type checker would accept any name
 
     def __getattr__(name: str) -> object:
+        if name == "__version__":
+            from rayft.actors.base.formats import installed_version
+
+            return installed_version()
         if name not in __all__ and name != "open":
             raise AttributeError(f"module 'rayft' has no attribute {name!r}")
         from rayft.actors.platform.program_exit import import_executors

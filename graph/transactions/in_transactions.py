@@ -38,7 +38,7 @@ from rayft.graph.cypher.planner.probes import (
     Measure,
 )
 from rayft.graph.cypher.planner.statistics import statistics_of
-from rayft.graph.cypher.reports.remark_notifications import notifications_of
+from rayft.graph.cypher.reports.remark_notifications import is_empty, notifications_of
 from rayft.graph.cypher.rules.transaction_pieces import StatementPiece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
     TERMINATED,
@@ -415,7 +415,8 @@ class BatchedStatement:
     def notifications(self, root: Root) -> tuple[Notification, ...]:
         """The statement's notifications, based on the current state of the graph."""
         seen = self._seen(lambda: root)
-        return notifications_of(self._prepared, seen) if self._prepared.shape.remarks else ()
+        has_remarks = self._prepared.shape.remarks
+        return notifications_of(self._prepared, seen, is_empty(seen)) if has_remarks else ()
 
     # ----------------------------------------------------------------- rows for the next piece
 

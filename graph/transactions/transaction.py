@@ -28,7 +28,7 @@ from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
 from rayft.graph.cypher.operators.writes.statement_writer import StatementWriter
 from rayft.graph.cypher.reports.explain import describe
 from rayft.graph.cypher.reports.plan_text import plan_text
-from rayft.graph.cypher.reports.remark_notifications import notifications_of
+from rayft.graph.cypher.reports.remark_notifications import is_empty, notifications_of
 from rayft.graph.cypher.reports.vector_lengths import length_warnings
 from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
@@ -246,13 +246,14 @@ class Transaction:
         if not expected <= merged.keys() and prepared.mode is not Mode.EXPLAIN:
             # Fail even if no row needs the value yet, since the first such row would fail anyway.
             raise missing_parameter(*(expected - merged.keys()))
+        was_empty = is_empty(self.base)
         try:
             result = self._dispatch(prepared, merged, part)
         except OverflowError as error:
             raise CypherArgumentError("An integer is out of the range of 64 bits.") from error
         self.failed = False
         if prepared.shape.remarks or self.base.schema.enforcing:
-            result.notifications += notifications_of(prepared, self.root)
+            result.notifications += notifications_of(prepared, self.root, was_empty)
         return result
 
     def _dispatch(
@@ -351,9 +352,10 @@ class Transaction:
             result.met = length_warnings(self._overlay or self.base, self.base.schema, steps)
         if shape.remarks or self.base.schema.enforcing:
             # A name that ``base`` reports as unknown may have been created by a pending change.
-            result.notifications = notifications_of(prepared, self.base)
+            was_empty = is_empty(self.base)
+            result.notifications = notifications_of(prepared, self.base, was_empty)
             if result.notifications and self._overlay and self._overlay.has_new_names:
-                result.notifications = notifications_of(prepared, self.root)
+                result.notifications = notifications_of(prepared, self.root, was_empty)
         return result
 
     def _writable(self) -> Overlay:

@@ -16,12 +16,13 @@ from rayft.graph.cypher.parser.lexer import placed_tokens
 from rayft.graph.cypher.reports.impossible_patterns import impossible_patterns
 from rayft.graph.cypher.reports.nearest_names import nearest_name
 from rayft.graph.cypher.statements.prepared import Prepared
+from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.notifications import Notification, Position
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo
 
-__all__ = ["notifications_of"]
+__all__ = ["is_empty", "notifications_of"]
 
 _IS_KNOWN: Final[dict[str, Callable[[GraphReads, str], int | None]]] = {
     "label": lambda root, name: root.label_id(name),
@@ -30,10 +31,13 @@ _IS_KNOWN: Final[dict[str, Callable[[GraphReads, str], int | None]]] = {
 }
 
 
-def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification, ...]:
+def notifications_of(
+    prepared: Prepared, root: GraphReads, was_empty: bool
+) -> tuple[Notification, ...]:
     """The notifications for a statement that ran on ``root``.
 
     Call this only if ``prepared.shape.remarks`` is not empty, or constraints require labels.
+    If the graph ``was_empty``, as in a program's first run, an unknown name suggests no mistake.
     """
     shape = prepared.shape
     found: list[Notification] = []
@@ -48,11 +52,18 @@ def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification
         if remark.kind == "hint" and _has_index(root, remark.subject):
             continue
         meant = nearest_name(root, remark.kind, remark.subject) if is_known else None
+        if is_known and was_empty and meant is None and prepared.mode is not Mode.EXPLAIN:
+            continue
         found.append(_notification(remark, shape.text, prepared.text, meant))
     if root.schema.enforcing:
         impossible = impossible_patterns(shape, root)
         found += [_notification(remark, shape.text, prepared.text, None) for remark in impossible]
     return tuple(found)
+
+
+def is_empty(root: GraphReads) -> bool:
+    """Whether a graph has no nodes. A user from whom data is hidden must not learn that."""
+    return (root.restrictions is None or not root.restrictions.hides) and not root.node_count
 
 
 def _has_index(root: GraphReads, described: str) -> bool:

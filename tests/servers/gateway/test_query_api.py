@@ -253,7 +253,7 @@ def test_an_implicit_transaction_may_begin_with_batches(gateway: GatewayProcess)
     ],
 )
 def test_notifications_are_filtered(gateway: GatewayProcess, wanted: Any, told: bool) -> None:
-    document = run(gateway, "MATCH (n:Nowhere) RETURN n", notificationsFilter=wanted)
+    document = run(gateway, "EXPLAIN MATCH (n:Nowhere) RETURN n", notificationsFilter=wanted)
     assert bool(document.get("notifications")) is told
 
 

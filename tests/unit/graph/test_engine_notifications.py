@@ -123,14 +123,14 @@ def test_lines_and_columns() -> None:
 
 
 def test_a_name_is_unknown_until_it_is_used() -> None:
-    graph = Graph()
+    graph = Graph("CREATE ()")
     text = "MATCH (n:City {mayor: 'x'}) RETURN n"
     assert [n.code for n in graph.result(text).notifications] == [LABEL, KEY]
     graph.run("CREATE (:City)")
     assert [n.code for n in graph.result(text).notifications] == [KEY]
     graph.run("CREATE (:City {mayor: 1})")
     assert graph.result(text).notifications == ()
-    other = Graph()
+    other = Graph("CREATE ()")
     assert other.engine is graph.engine
     assert [n.code for n in other.result(text).notifications] == [LABEL, KEY]
 
@@ -155,7 +155,7 @@ def test_the_nearest_name_is_offered(graph: Graph, text: str, names: list[str]) 
 def test_a_name_that_nothing_has_any_more_is_not_offered() -> None:
     graph, text = Graph(*SCRIPT), "MATCH (p:Persn)-[r:KNOW]->() RETURN r.sinse"
     assert all(offered(graph, text))
-    graph.run("MATCH (n) DETACH DELETE n")
+    graph.run("MATCH (n) DETACH DELETE n CREATE ()")
     assert offered(graph, text) == ["", "", ""]
 
 
@@ -184,7 +184,7 @@ def test_explain_profile_and_batches() -> None:
 
 def test_what_a_client_can_make_grow() -> None:
     labels = "|".join(f"L{i}" for i in range(2 * REMARKS_MAX))
-    found = Graph().result(f"MATCH (n:{labels}) RETURN n").notifications
+    found = Graph("CREATE ()").result(f"MATCH (n:{labels}) RETURN n").notifications
     assert len(found) == REMARKS_MAX
 
 

@@ -157,6 +157,8 @@ def test_the_choice_of_notifications_goes_to_the_server() -> None:
 def test_a_summary_has_the_notifications_that_are_wanted() -> None:
     machines = Machines(1)
     leader = machines.lead(1)
+    machines.write("CREATE ()")
+    machines.settle()
     for choice, codes in (
         (0, ["01N50", "02000", "03N90"]),
         (1, ["01N50", "02000"]),
