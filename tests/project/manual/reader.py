@@ -114,6 +114,11 @@ class Reader:
         """The block's first line is a comment with the file's name."""
         Path(example.code.splitlines()[0].removeprefix("# ")).write_text(example.code)
 
+    def run_as_program(self, example: Example) -> None:
+        """For Python that needs real standard streams."""
+        program = [sys.executable, "-c", example.code]
+        example.check(subprocess.check_output(program, text=True, timeout=200))
+
     def run_in_background(self, example: Example) -> None:
         self._background.append(command := self._launch(example))
         for line in example.expected.splitlines():
@@ -169,6 +174,7 @@ class Reader:
 
 WAYS: dict[str, Callable[[Reader, Example], None]] = {
     "": Reader.run,
+    "program": Reader.run_as_program,
     "file": Reader.save,
     "background": Reader.run_in_background,
     "start": Reader.start,
