@@ -119,7 +119,10 @@ def _in_turn(cluster: ClusterPort, hosts: set[int], leaders: set[int]) -> Iterat
     order = sorted(hosts, key=lambda host: (host in leaders, host))
     yield from order
     if order != sorted(hosts):
-        yield from sorted(hosts & hosts_apart(cluster.hosts()).keys())
+        # Only the ids count here, since a host may not have noticed yet that its head is back.
+        rays = {host: report.get("ray_cluster") for host, report in cluster.hosts().items()}
+        if common := rays.get(min(hosts)):
+            yield from (host for host in sorted(hosts) if rays.get(host) not in (None, common))
 
 
 def _by_group(rows: Sequence[Row]) -> dict[str, list[Row]]:

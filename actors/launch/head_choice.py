@@ -24,6 +24,7 @@ class HeadChoice:
 
     head: Member | None  # None: the host runs a Ray of its own
     reason: str = ""
+    port: int = 0  # as in ``HeadAnswer``
 
 
 def other_hosts(own: Member, listed: Iterable[Member], known: Iterable[Member]) -> list[Member]:
@@ -45,8 +46,9 @@ def choose_head(answers: Mapping[Member, HeadAnswer | NoHead], versions: str) ->
     """Choose among the hosts with lower ids, whose answers are in the order of these ids."""
     reasons: list[str] = []
     for member, answer in answers.items():
-        if not (problem := obstacle(answer, versions)):
-            return HeadChoice(member, "; ".join(reasons[:REASONS_MAX]))
+        problem = obstacle(answer, versions)
+        if isinstance(answer, HeadAnswer) and not problem:
+            return HeadChoice(member, "; ".join(reasons[:REASONS_MAX]), answer.port)
         reasons.append(about_host(member, problem))
     return HeadChoice(None, "; ".join(reasons[:REASONS_MAX]))
 

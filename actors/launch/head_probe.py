@@ -16,10 +16,20 @@ from typing import Any
 from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import write_host_port
 
-__all__ = ["HeadAnswer", "NoHead", "is_listening", "obstacle", "own_versions", "probe_head"]
+__all__ = [
+    "HeadAnswer",
+    "NoHead",
+    "is_listening",
+    "obstacle",
+    "own_versions",
+    "probe_head",
+    "publish_port",
+]
 
 CONNECT_SECONDS_MAX = 1.0
 ANSWER_SECONDS_MAX = 5.0
+_NAMESPACE = b"rayft"
+_PORT_KEY = b"head-port"
 
 
 class NoHead(Enum):
@@ -37,6 +47,7 @@ class HeadAnswer:
     cluster: str  # the id, which lasts as long as the head's tables
     versions: str  # as ``own_versions`` writes them
     nodes: frozenset[str] = frozenset()  # the ids of the nodes that it considers alive
+    port: int = 0  # the port for nodes (``port_relay.py``); 0 if that is the host's RPC port
 
 
 def obstacle(answer: HeadAnswer | NoHead, versions: str, node_id: str = "") -> str:
@@ -93,6 +104,13 @@ def probe_head(address: str, port: int) -> HeadAnswer | NoHead:
         return NoHead.SILENT
 
 
+def publish_port(port: int) -> None:
+    """Have the head of this process's Ray cluster tell probes its own port."""
+    from ray.experimental import internal_kv
+
+    internal_kv._internal_kv_put(_PORT_KEY, b"%d" % port, overwrite=True, namespace=_NAMESPACE)
+
+
 def _ask(channel: Any) -> HeadAnswer:
     from ray.core.generated import gcs_service_pb2, gcs_service_pb2_grpc
 
@@ -105,8 +123,11 @@ def _ask(channel: Any) -> HeadAnswer:
     cluster = table.GetClusterId(messages.GetClusterIdRequest(), timeout=ANSWER_SECONDS_MAX)
     living = messages.GetAllNodeInfoRequest(state_filter="ALIVE")
     nodes = table.GetAllNodeInfo(living, timeout=ANSWER_SECONDS_MAX).node_info_list
+    key = messages.InternalKVGetRequest(key=_PORT_KEY, namespace=_NAMESPACE)
+    port = values.InternalKVGet(key, timeout=ANSWER_SECONDS_MAX).value
     return HeadAnswer(
         cluster.cluster_id.hex(),
         _versions(metadata["ray_version"], metadata["python_version"]),
         frozenset(node.node_id.hex() for node in nodes),
+        int(port or 0),
     )

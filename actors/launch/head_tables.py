@@ -42,6 +42,11 @@ class HeadTables:
     def _record(self) -> Path:
         return self.directory / "rayft.json"
 
+    @property
+    def port(self) -> int:
+        """The port at which the cluster's nodes expect its head; 0 if none is recorded."""
+        return int(read_hints(self._record).get("port", 0))
+
     def may_resume(self, reports: Iterable[Mapping[str, Any]]) -> bool:
         """Whether the tables fit this host, and the running hosts that sent these reports."""
         record = read_hints(self._record)
@@ -53,9 +58,14 @@ class HeadTables:
             if "cluster" in record and report.get("ray_cluster") == record["cluster"]
         )
 
-    def note(self, cluster: str, actors: Iterable[str]) -> None:
-        """Record the id of the running head's cluster, and the names of its actors."""
-        record = {"settings": self.settings, "cluster": cluster, "actors": sorted(actors)}
+    def note(self, cluster: str, port: int, actors: Iterable[str]) -> None:
+        """Record the id of the running head's cluster, its port, and the names of its actors."""
+        record = {
+            "settings": self.settings,
+            "cluster": cluster,
+            "port": port,
+            "actors": sorted(actors),
+        }
         write_hints(self._record, record)
 
     def discard(self) -> None:

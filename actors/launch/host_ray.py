@@ -8,11 +8,15 @@ which have no port for the bridge, depend on the first one's head.
 from __future__ import annotations
 
 import hashlib
+import os
+import socket
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from contextlib import suppress
+from dataclasses import replace
 from importlib.metadata import PackageNotFoundError, version
 from math import inf
 from typing import Any
@@ -36,11 +40,13 @@ from rayft.actors.launch.head_probe import (
     obstacle,
     own_versions,
     probe_head,
+    publish_port,
 )
 from rayft.actors.launch.head_tables import HeadTables
 from rayft.actors.launch.head_watch import POLL_SECONDS, HeadWatch
 from rayft.actors.launch.hint_files import known_members, remember_members
 from rayft.actors.launch.options import LaunchPlan, is_member
+from rayft.actors.launch.port_relay import PortRelay
 from rayft.actors.launch.ray_token import keep_token
 
 __all__ = ["HostRay"]
@@ -79,10 +85,11 @@ class HostRay:
         self._others = other_hosts(self._member, listed, known if self._has_bridge else [])
         self._choice = HeadChoice(None)
         self._head_address = ""  # resolved once, because Ray does not follow a name that moves
+        self._head_port = 0
         self._cluster = ""
         self._head_problem = ""  # as of the last probe
         self._has_kept_token = False
-        self._installed_ray = _installed_ray()
+        self._installation = _installation()
         self._node: ray_node.RayNode | None = None
         self._noting: threading.Thread | None = None
         self.head: HeadWatch | None = None  # watches another host's head
@@ -107,6 +114,7 @@ class HostRay:
             return False
         head = self._choice.head
         self._head_address = ray_node.address_of((head or self._member).host)
+        self._head_port = self._choice.port or (head or self._member).rpc_port
         if not self._has_bridge:
             return True
         tables = self._tables()
@@ -119,26 +127,42 @@ class HostRay:
         self.has_alternative = not failure and (head is not None or tables.directory.exists())
         if head is not None:
             self.head = HeadWatch(self._is_head_usable, self._stopped)
-        elif self._choice.reason:
+            return True
+        self._head_port = tables.port or ray_node.free_port()
+        if self._choice.reason:
             self._report(f"this host runs a Ray of its own: {self._choice.reason}")
         return True
 
     def start(self) -> ray_node.RayNode:
         """Start the node, after ``choose``. Raises ``RayftError`` if it does not start."""
-        head = self._choice.head or self._member
+        head = replace(self._choice.head or self._member, rpc_port=self._head_port)
         tables = self._tables()
         self._node = ray_node.RayNode.start(
             self._member, head, tables.directory, has_bridge=self._has_bridge
         )
-        if self._is_member or self._is_first or head != self._member:
+        if self._is_member or self._is_first or self._choice.head:
             self._keep_token()
         self._is_head_usable()
         if self.head is not None:
             self.head.start()
         elif self._has_bridge:
+            self._open_rpc_port()
             self._noting = threading.Thread(target=self._keep_noting, args=(tables,), daemon=True)
             self._noting.start()
         return self._node
+
+    def _open_rpc_port(self) -> None:
+        """Let programs and other hosts reach this host's head, at every address of the host."""
+        publish_port(self._head_port)
+        port = self._member.rpc_port
+        has_both = socket.has_dualstack_ipv6()
+        family = socket.AF_INET6 if has_both else socket.AF_INET
+        try:
+            listener = socket.create_server(("", port), family=family, dualstack_ipv6=has_both)
+        except OSError as error:
+            self._report(f"warning: nobody can join this host's Ray at port {port}: {error}")
+        else:
+            PortRelay(listener, (self._head_address, self._head_port)).start(self._stopped)
 
     def _patience(self, *, is_restart: bool) -> float:
         if not self._has_bridge:
@@ -153,14 +177,10 @@ class HostRay:
         if not earlier:
             return HeadChoice(None)
         deadline = time.monotonic() + seconds
+        is_last = not seconds
         is_announced = False
         while True:
             with ThreadPoolExecutor(PROBES_AT_ONCE) as pool:
-                # A server starts after its head, so the servers are probed first.
-                serving = (pool.submit(is_listening, *place) for place in self._channel_places())
-                is_due = time.monotonic() >= deadline or any(
-                    probe.result() for probe in as_completed(serving)
-                )
                 answers = dict(zip(earlier, pool.map(_probe, earlier), strict=True))
             choice = choose_head(answers, own_versions())
             if choice.head is not None:
@@ -168,15 +188,24 @@ class HostRay:
             if set(answers.values()) != {NoHead.SILENT}:
                 self._check_may_be_apart(choice, is_refused=NoHead.TOKEN in answers.values())
                 return choice
-            if not (is_due or is_announced):
+            if is_last:
+                return choice
+            # A server starts after its head, so one more probe finds the head of one that runs.
+            if is_last := time.monotonic() >= deadline or self._is_any_serving():
+                continue
+            if not is_announced:
                 first = earlier[0]
                 self._report(
                     f"waiting for server {first.server_id} at {first.host}:{first.rpc_port}, whose "
                     f"host is Ray's head: start it there with --server_id {first.server_id}"
                 )
                 is_announced = True
-            if is_due or self._stopped.wait(POLL_SECONDS):
+            if self._stopped.wait(POLL_SECONDS):
                 return choice
+
+    def _is_any_serving(self) -> bool:
+        with ThreadPoolExecutor(PROBES_AT_ONCE) as pool:
+            return any(pool.map(lambda place: is_listening(*place), self._channel_places()))
 
     def _check_may_be_apart(self, choice: HeadChoice, *, is_refused: bool) -> None:
         """Raise ``RayftError`` if the server would not reach its cluster from a Ray of its own."""
@@ -222,10 +251,13 @@ class HostRay:
     def _is_head_usable(self) -> bool:
         head = self._choice.head or self._member
         node_id = self._node.node_id if self._node else ""
-        answer = probe_head(self._head_address, head.rpc_port)
+        answer = probe_head(self._head_address, self._head_port)
         problem = obstacle(answer, own_versions(), node_id)
         if isinstance(answer, HeadAnswer) and not problem:
             self._cluster = answer.cluster
+        if answer is NoHead.SILENT:  # the host may have begun another Ray cluster
+            successor = probe_head(self._head_address, head.rpc_port)
+            problem = obstacle(successor, own_versions(), node_id) or problem
         if self.head is not None:
             self._head_problem = problem and about_host(head, problem)
         return not problem
@@ -236,7 +268,7 @@ class HostRay:
             is_last = self._stopped.wait(NOTE_SECONDS)
             is_known = self._cluster or self._is_head_usable()
             if is_known and ray.is_initialized() and (names := actor_names()) is not None:
-                tables.note(self._cluster, names)
+                tables.note(self._cluster, self._head_port, names)
 
     def note_members(self, places: dict[int, str]) -> None:
         """Record the members for the next start, and the token with which they were reached."""
@@ -247,8 +279,8 @@ class HostRay:
 
     def node_problem(self) -> str:
         """Why this host's Ray node must be replaced before it can start a process, or ""."""
-        if (installed := _installed_ray()) not in ("", self._installed_ray):
-            return f"Ray {installed} was installed while Ray {self._installed_ray} runs"
+        if _installation() not in (None, self._installation):
+            return "another Ray or Python was installed since this host's Ray has started"
         return self._node.directory_problem() if self._node else ""
 
     def facts(self) -> dict[str, str]:
@@ -274,9 +306,9 @@ def _probe(member: Member) -> HeadAnswer | NoHead:
         return NoHead.SILENT
 
 
-def _installed_ray() -> str:
-    """The version of Ray on disk; "" in the middle of an installation."""
+def _installation() -> tuple[str, float] | None:
+    """Ray's version on disk and the date of Python's program; None amid an installation."""
     try:
-        return version("ray")
-    except PackageNotFoundError:
-        return ""
+        return version("ray"), os.stat(sys.executable).st_mtime
+    except (PackageNotFoundError, OSError):
+        return None

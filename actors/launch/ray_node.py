@@ -46,6 +46,7 @@ __all__ = [
     "RayNode",
     "address_of",
     "connect_ray",
+    "free_port",
     "is_running",
     "node_of_host",
     "prepare_embedded",
@@ -130,7 +131,7 @@ _PATIENT = {
     "RAY_grpc_client_keepalive_timeout_ms": "3000",
 }
 # A node regularly asks its head whether it is still listed, and otherwise ends with all its actors.
-# A head with empty tables or another token would so end the servers of all other hosts.
+# A head that has forgotten a host would so end its server.
 _INDEPENDENT = {"RAY_raylet_liveness_self_check_interval_ms": f"{_NEVER}000"}
 # While its head is away, each process of Ray logs all its attempts to reach it.
 _SMALL_LOGS = {
@@ -287,7 +288,7 @@ class _TooSlow(RayftError):
 class RayNode:
     """This host's Ray node, started as a child process for one server (``--server_id N``).
 
-    On a head, the server's RPC port is that of Ray's GCS. Another host's node manager takes a new
+    The ``rpc_port`` of ``head`` is that of Ray's GCS. Another host's node manager takes a new
     port at each start, so that no head mistakes it for a node in its tables and ends its actors.
     """
 
@@ -497,15 +498,16 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
     if member.server_id == head.server_id:
         own = ["--include-dashboard=false", "--no-monitor"]  # this cluster needs no autoscaler
         # An unpatched Ray starts a Ray Client server, and exits if that server's port is taken.
-        own.append(f"--ray-client-server-port={_free_port()}")
-        return [*command, "--head", f"--port={member.rpc_port}", *own]
+        own.append(f"--ray-client-server-port={free_port()}")
+        return [*command, "--head", f"--port={head.rpc_port}", *own]
     port = member.rpc_port if is_loopback(member.host) else 0
     return [*command, f"--address={_gcs_address(head)}", f"--node-manager-port={port}"]
 
 
-def _free_port() -> int:
+def free_port() -> int:
+    """A TCP port that is unused on all addresses of this host."""
     with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
+        probe.bind(("", 0))
         return int(probe.getsockname()[1])
 
 

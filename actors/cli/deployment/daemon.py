@@ -201,6 +201,8 @@ def start(arguments: Sequence[str]) -> int:
 def _with_last_flags(arguments: Sequence[str]) -> list[str]:
     """``arguments``, or the flags of the last start if they name at most its directory."""
     flags = [word for word in arguments if word != at_boot.FLAG]
+    if _has_flag(flags, "coordination_config_file"):
+        return list(arguments)
     options = parse(flags)
     if options != parse([f"--durability_directory={options.durability_directory}"]):
         return list(arguments)
@@ -211,11 +213,14 @@ def _with_last_flags(arguments: Sequence[str]) -> list[str]:
     return [*last.arguments, *(word for word in arguments if word == at_boot.FLAG)]
 
 
+def _has_flag(arguments: Sequence[str], name: str) -> bool:
+    return any(word.partition("=")[0].replace("-", "_") == f"__{name}" for word in arguments)
+
+
 def _root_of(arguments: Sequence[str]) -> Path:
     """The durability directory that is named, or is in use here, or else that of the last start."""
     root = parse(arguments).durability_directory
-    is_named = any(word.replace("-", "_").startswith("__durability_") for word in arguments)
-    if is_named or os.environ.get("RAYFT_DURABILITY_DIRECTORY"):
+    if _has_flag(arguments, "durability_directory") or os.environ.get("RAYFT_DURABILITY_DIRECTORY"):
         return root
     roots = filter(None, [root, last_start.last_directory(), at_boot.boot_directory()])
     used = [one for one in roots if _daemons(one)]
@@ -234,9 +239,10 @@ def _with_own_id(arguments: Sequence[str]) -> list[str]:
 
     Exits with status 2 unless the coordination file has exactly one server for this host.
     """
-    options = parse(arguments)
-    if options.server_id is not None or options.coordination_config_file is None:
+    if _has_flag(arguments, "server_id") or not _has_flag(arguments, "coordination_config_file"):
         return list(arguments)
+    options = parse(["--server_id=1", *arguments])  # flags such as --join need some id
+    assert options.coordination_config_file is not None
     try:
         members = load_coordination(options.coordination_config_file, gaps=True).members
     except ConfigurationError:

@@ -11,6 +11,8 @@ from rayft.actors.platform.ray_patches import can_fork_workers
 from tests.system.cluster.running import eventually
 from tests.system.hosts import Rig, why_not
 from tests.system.hosts.cluster import RPC_PORT, RayCluster
+from tests.system.hosts.environments import OLDER_RAY
+from tests.system.hosts.upkeep import operated
 
 pytestmark = [
     pytest.mark.extended,
@@ -131,10 +133,15 @@ def test_a_host_joins_and_replaces_a_dead_one_of_a_further_group() -> None:
         assert said.splitlines()[-1] == "[[2]]"
 
 
-def test_the_leaders_host_is_lost_and_is_back_by_itself_after_a_reboot() -> None:
-    with Rig(hosts=3) as rig:
-        cluster = RayCluster(rig)
-        assert "all 3 hosts run" in cluster.up()
+@pytest.mark.timeout(1500)  # twelve starts of a host
+def test_a_newer_ray_a_power_cut_and_a_new_first_host() -> None:
+    with operated(hosts=4, older_ray=True) as operator:
+        rig = operator.rig
+        cluster = operator.cluster
+        with operator.step("a newer Ray"):
+            said = operator.follow("newer_ray")
+            operator.wait_until_united()
+        assert f"and this host Ray {OLDER_RAY}" in said, said
         server = cluster.processes(rig[2])["ray::ServerActo"]
         assert ("jemalloc" in rig[2].run("cat", f"/proc/{server}/maps")) == can_fork_workers()
         # Ray 2.57 sends its token only if it is told to.
@@ -151,7 +158,14 @@ def test_the_leaders_host_is_lost_and_is_back_by_itself_after_a_reboot() -> None
         cluster.boot(rig[3])
         assert cluster.ask(3, "MATCH (p:Person) RETURN count(p)") == "[[2]]"
         assert [cluster.processes(host)["ray::ServerActo"] for host in rig.hosts[:2]] == before
+        operator.client.check()
+
+        with operator.step("host 4 replaces host 1"):
+            operator.replace(rig[1], rig[4])
+            operator.reboot(rig[3])
+        assert len(operator.versions_of_tasks()) == 1
         assert "all is well" in cluster.run("memgraph_ha", "check")
+        operator.client.stop()
         cluster.down()
 
 
@@ -201,9 +215,6 @@ def test_hosts_that_do_not_fit() -> None:
         bootstrap.write_text(json.dumps(found))
         cluster.run("rsync", "bootstrap.yaml", f"{rig[1].address}:")
         said = rig[1].run("memgraph_ha", "start-workers", "bootstrap.yaml", status=1)
-        assert f"{rig[3].address}: failed: the host is not started" in said
-        assert f"2 of 4 hosts are not in the cluster: {rig[3].address}, {rig[4].address}" in said
-        assert [(host.disk / "rayft" / "started").exists() for host in rig.hosts[1:3]] == [
-            True,
-            False,
-        ]
+        assert f"{rig[3].address}: warning: it has Ray 2.40.0" in said
+        assert f"1 of 4 hosts are not in the cluster: {rig[4].address}" in said
+        assert all((host.disk / "rayft" / "started").exists() for host in rig.hosts[1:3])

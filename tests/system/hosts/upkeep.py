@@ -6,6 +6,7 @@ Only the blocks in which the reader describes a cluster are replaced, by this cl
 from __future__ import annotations
 
 import json
+import logging
 import re
 import shlex
 import threading
@@ -28,8 +29,9 @@ PAUSE_SECONDS = 0.1  # between two writes
 RECIPE_SECONDS = 900.0
 # Runs a user's task on each node of the host's Ray cluster.
 _ON_ALL_NODES = """
-import json, platform, ray
-ray.init(address="auto")
+import json, platform, sys, ray, rayft
+rayft.connect(sys.argv[1]).query("RETURN 1")
+ray.init(address=sys.argv[1])
 @ray.remote(num_cpus=0)
 def versions():
     return ray.util.get_node_ip_address(), ray.__version__, platform.python_version()
@@ -79,7 +81,9 @@ class Client:
             while not self._stopped.wait(PAUSE_SECONDS):
                 began_at = time.monotonic()
                 before = self._repeated(query)
-                self.longest_pause = max(self.longest_pause, time.monotonic() - began_at)
+                if (pause := time.monotonic() - began_at) > 1:
+                    logging.getLogger(__name__).warning("a write has taken %.2f s", pause)
+                self.longest_pause = max(self.longest_pause, pause)
                 assert before == min(self.acknowledged, 1), f"write {self.acknowledged - 1} is lost"
                 self.acknowledged += 1
         except BaseException as error:
@@ -124,6 +128,7 @@ class Operator:
         assert "all 3 hosts run" in self.cluster.up()
         self.login = self.cluster.login()
         self.client = Client(self)
+        self.client.check()
 
     def type(self, lines: str, **variables: object) -> str:
         """Type lines beside cluster.yaml, after the guide's first blocks. None may fail."""
@@ -174,7 +179,8 @@ class Operator:
 
     def versions_of_tasks(self) -> set[tuple[str, str]]:
         """The versions of Ray and Python in a user's tasks, which must reach every host."""
-        program = f"RAY_AUTH_MODE=token python3 -c {shlex.quote(_ON_ALL_NODES)}"
+        head = f"{self.members[0].address}:{RPC_PORT}"
+        program = f"RAY_AUTH_MODE=token python3 -c {shlex.quote(_ON_ALL_NODES)} {head}"
         said = self.members[-1].run("bash", "-lc", program)
         answers = json.loads(said.rpartition("tasks:")[2].splitlines()[0])
         assert [answer[0] for answer in answers] == [host.address for host in self.members]

@@ -90,10 +90,12 @@ class RayHosts(Cluster):
         self.rays[server_id] = head.server_id if head else server_id, "new"
 
     def hosts(self) -> dict[int, dict[str, str]]:
-        return {
-            host: {"ray_cluster" if self.rays.get(ray[0]) == ray else "ray_head_lost": str(ray)}
-            for host, ray in self.rays.items()
-        }
+        reports = {host: {"ray_cluster": str(ray)} for host, ray in self.rays.items()}
+        for host, ray in self.rays.items():
+            is_just_back = host != ray[0] and self.restarted[-1:] == [ray[0]]
+            if is_just_back or self.rays.get(ray[0]) != ray:
+                reports[host]["ray_head_lost"] = "it does not answer"
+        return reports
 
 
 def test_one_rolling_restart_unites_the_hosts_from_any_state() -> None:

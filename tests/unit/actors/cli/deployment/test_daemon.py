@@ -52,6 +52,12 @@ def test_a_first_start_needs_a_file(tmp_path: Path, capsys: pytest.CaptureFixtur
     assert "--coordination_config_file" in capsys.readouterr().err
 
 
+def test_a_joining_host_finds_its_id_among_any(tmp_path: Path) -> None:
+    (tmp_path / "c.json").write_text('[[2, "203.0.113.1", 1], [4, "127.0.0.1", 1]]')
+    flags = [f"--coordination-config-file={tmp_path}/c.json", "--join", "--channel_port=9"]
+    assert daemon._with_own_id(daemon._with_last_flags(flags)) == [*flags, "--server_id=4"]
+
+
 def test_a_record_is_true_while_it_is_locked(tmp_path: Path) -> None:
     files = DaemonFiles.of(tmp_path, 1)
     assert not files.is_kept()
