@@ -54,56 +54,63 @@ def break_network(database):
         host.plug()
 
 
+@pytest.fixture
+def database():
+    with Rig(hosts=3) as rig:
+        database = HostedDatabase(rig, [DATA])
+        yield database
+        for number, command in database.commands.items():
+            print(f"--- host {number}\n{command.output[-1500:]}")
+
+
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("renewed", ["in time", "too late"])
-def test_renewed_files_are_all_that_it_takes(renewed):
-    with Rig(hosts=3) as rig:
-        database = HostedDatabase(rig, [DATA])
-        expires = issue(rig, 240 if renewed == "in time" else 120)
-        database.start()
-        assert status(database, 1).count("its certificate for other hosts expire") == 3
-        before = database.lives()
+@pytest.mark.parametrize("renewed", ["early", "late"])
+def test_renewed_files_are_all_that_it_takes(database, renewed):
+    rig = database.rig
+    expires = issue(rig, 300 if renewed == "early" else 150)
+    database.start()
+    assert status(database, 1).count("its certificate for other hosts expire") == 3
+    before = database.lives()
 
-        def have_restarted():
-            lives = database.lives()
-            return all(lives.get(server, 0) > before[server] for server in before)
+    def have_restarted():
+        lives = database.lives()
+        return all(lives.get(server, 0) > before[server] for server in before)
 
-        if renewed == "in time":
-            issue(rig, 10**7)
-            for server in before:
-                eventually(
-                    lambda s=server: "renewed certificate" in database.commands[s].output,
-                    f"server {server} restarts",
-                    120,
-                )
-                other = server % 3 + 1
-                eventually(lambda s=other: database.writes(s, 10), "the two others write")
-                assert all(database.lives()[one] > before[one] for one in range(1, server))
-        eventually(lambda: datetime.now(UTC) > expires, "the first certificates expire", 300)
-        break_network(database)
+    if renewed == "early":
         issue(rig, 10**7)
-        eventually(have_restarted, "all hosts have restarted", 300)
-        database.wait_until_well(120)
-        assert all(database.writes(server, 10) for server in before)
-        assert "its certificate" not in status(database)
+        for server in before:
+            eventually(
+                lambda s=server: "renewed certificate" in database.commands[s].output,
+                f"server {server} restarts",
+                120,
+            )
+            other = server % 3 + 1
+            eventually(lambda s=other: database.writes(s, 10), "the two others write")
+            assert all(database.lives()[one] > before[one] for one in range(1, server))
+    eventually(lambda: datetime.now(UTC) > expires, "the first certificates expire", 300)
+    break_network(database)
+    issue(rig, 10**7)
+    eventually(have_restarted, "all hosts have restarted", 300)
+    database.wait_until_well(120)
+    assert all(database.writes(server, 10) for server in before)
+    assert "its certificate" not in status(database)
 
 
-def test_a_directory_from_a_snapshot_is_retired():
-    with Rig(hosts=3) as rig:
-        database = HostedDatabase(rig, [DATA])
-        database.start()
-        host = rig[3]
-        host.run("cp", "-a", "data/server_3", "snapshot", status=None)  # temporary files vanish
-        assert database.writes(1, 10)
-        eventually(lambda: database.rows()[3]["lag"] == 0, "server 3 has the write")
-        status(database)
-        host.cut_power()
-        host.switch_on()
-        host.run("sh", "-ec", "rm -r data/server_3; mv snapshot data/server_3")
-        database.serve(host)
-        advice = "REPLACE SERVER 3 BY"
-        eventually(
-            lambda: database.commands[3].output.count(advice) > 1, "it ends, and stays down", 180
-        )
-        assert advice in status(database, 1)
-        assert database.writes(1, 10)
+def test_a_directory_from_a_snapshot_is_retired(database):
+    rig = database.rig
+    database.start()
+    host = rig[3]
+    host.run("cp", "-a", "data/server_3", "snapshot", status=None)  # temporary files vanish
+    assert database.writes(1, 10)
+    eventually(lambda: database.rows()[3]["lag"] == 0, "server 3 has the write")
+    status(database)
+    host.cut_power()
+    host.switch_on()
+    host.run("sh", "-ec", "rm -r data/server_3; mv snapshot data/server_3")
+    database.serve(host)
+    advice = "REPLACE SERVER 3 BY"
+    eventually(
+        lambda: database.commands[3].output.count(advice) > 1, "it ends, and stays down", 180
+    )
+    assert advice in status(database, 1)
+    assert database.writes(1, 10)
