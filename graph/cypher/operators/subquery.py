@@ -25,6 +25,7 @@ from rayft.graph.cypher.operators.base import (
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.writes.statement_writer import consume
 from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.storage.overlay import Overlay
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = ["ApplyOperator", "ApplyShape", "RowOrderOperator", "applied"]
@@ -73,7 +74,7 @@ class ApplyOperator(Operator):
         too_many = False
         for chunk in self.input.stream(execution):
             if held is None and not too_many and chunk.length > 1:
-                held = self._hold(execution)
+                held = self._cached(execution)
                 too_many = held is None
             if held is None:
                 yield from applied(self.inner, self.shape, execution, chunk)
@@ -86,6 +87,17 @@ class ApplyOperator(Operator):
                     yield found
             elif self.shape.optional:
                 yield chunk.with_columns(self.shape.nulls(chunk.length))
+
+    def _cached(self, execution: Execution) -> list[Chunk] | None:
+        """Inside another subquery, keep the rows for its next chunks, until the next write."""
+        context = execution.context
+        if execution.partition is None or isinstance(context.root, Overlay):
+            return self._hold(execution)
+        writes = 0 if execution.writer is None else execution.writer.applied
+        if self not in context.cache or context.cache[self][0] != writes:
+            context.cache[self] = writes, self._hold(execution)
+        held: list[Chunk] | None = context.cache[self][1]
+        return held
 
     def _hold(self, execution: Execution) -> list[Chunk] | None:
         """Run an uncorrelated subquery once, and return its rows; None if too many to cache."""

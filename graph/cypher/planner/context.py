@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import field, replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar, cast
 
 from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
@@ -19,6 +19,7 @@ from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import extended
 from rayft.graph.cypher.algebra.types import ANY, NODE, RELATIONSHIP, Types
 from rayft.graph.cypher.binder.clauses import BoundQuery
+from rayft.graph.cypher.planner.guards import Guards, conditions_of, guard_without, needs_guard
 from rayft.graph.cypher.planner.logical.arguments import by_values
 from rayft.graph.cypher.planner.logical.building import pipeline_of
 from rayft.graph.cypher.planner.logical.operators import Pipeline, is_recursive
@@ -35,6 +36,7 @@ from rayft.graph.cypher.syntax.variables import (
     has_pattern,
     mentioned,
     rewrite,
+    with_children,
     written_name,
 )
 from rayft.graph.errors import CypherSyntaxError
@@ -234,8 +236,24 @@ class PlannerContext:
         if not has_pattern(tree):
             return plan, tree
 
+        def as_column(value: s.Expression) -> s.Expression:
+            nonlocal plan
+            plan, value = self.lift(plan, value, scope)
+            plan = extended(plan, {(name := self.fresh("v")): value})
+            return s.Variable(name)
+
+        def as_column_where(test: s.Expression, value: s.Expression) -> s.Expression:
+            nonlocal plan
+            passing = p.Filter(p.Argument(rows=plan.rows), test, rows=plan.rows)
+            plan, values = self._collected(plan, (passing, scope), value)
+            return s.Index(values, s.Literal(0))
+
+        guards = Guards(self.types_of(scope), as_column, as_column_where)
+
         def visit(node: object) -> s.Expression | None:
             nonlocal plan
+            if (divided := guards.divided(node)) is not None:
+                return rewrite(divided, visit)
             if isinstance(node, PATTERNS):
                 plan, column = self._computed(plan, node, scope)
                 return column
@@ -250,7 +268,7 @@ class PlannerContext:
                 name = self.fresh("x")
                 return s.Quantifier(node.quantifier, name, rewrite(values, visit), s.Variable(name))
             if isinstance(node, s.Reduce) and has_pattern(node.body):
-                plain = _without_patterns(node, s.Variable(self.fresh("l")))
+                plain = _without_patterns(node, s.Variable(self.fresh("l")), guards.types)
                 return rewrite(plain, visit)
             return None
 
@@ -339,8 +357,10 @@ class PlannerContext:
         return plan, s.Case(None, ((s.IsNull(held, False), s.Literal(None)),), listed)
 
 
-def _without_patterns(node: s.Reduce, pair: s.Variable) -> s.Reduce:
+def _without_patterns(node: s.Reduce, pair: s.Variable, types: Types) -> s.Reduce:
     """Move the patterns in a ``reduce`` body into its list, which precomputes them per element.
+
+    A pattern takes along the conditions that guard it, except those that read the accumulator.
 
     Args:
         pair: a fresh variable for an element together with the values of its patterns.
@@ -349,23 +369,30 @@ def _without_patterns(node: s.Reduce, pair: s.Variable) -> s.Reduce:
         CypherSyntaxError: a pattern depends on what has been reduced so far.
     """
     found: list[s.Expression] = [s.Variable(node.variable)]
+    unknown = {node.accumulator}  # the variables that the list cannot read
 
-    def move(part: object) -> s.Expression | None:
-        if not isinstance(part, s.Expression):
-            return None
-        own = {*bound_variables(part)}
+    def move(part: object, tests: list[s.Expression]) -> object:
+        if part == found[0]:
+            return s.Index(pair, s.Literal(0))
+        own = {*bound_variables(part)} if isinstance(part, s.Expression) else set()
         if not isinstance(part, PATTERNS) and not (own and own & named_in_patterns(part)):
-            return s.Index(pair, s.Literal(0)) if part == found[0] else None
+            unknown.update(own)
+            guarded = {id(operand): more for operand, more in conditions_of(part)}
+            return with_children(
+                part, lambda child: move(child, tests + guarded.get(id(child), []))
+            )
+        assert isinstance(part, s.Expression)
         if node.accumulator in free_variables(part):
             raise CypherSyntaxError(
                 f"A pattern or subquery in reduce() can use {written_name(node.variable)}, but "
                 f"not {written_name(node.accumulator)}, the accumulator. Evaluate the pattern or "
                 "subquery in an earlier clause, for each element of the list."
             )
-        found.append(part)
+        guard = guard_without(unknown, tests) if needs_guard(part, types) else None
+        found.append(part if guard is None else s.Case(None, ((guard, part),), None))
         return s.Index(pair, s.Literal(len(found) - 1))
 
-    body = rewrite(node.body, move)
+    body = cast(s.Expression, move(node.body, []))
     listed = s.ListComprehension(node.variable, node.source, None, s.ListLiteral(tuple(found)))
     return s.Reduce(node.accumulator, node.initial, pair.name, listed, body)
 
