@@ -43,6 +43,8 @@ _NO_LABELS: Mapping[str, bool] = {}
 _NO_VALUES: Mapping[str, Any] = {}
 
 Types = tuple[str, ...] | None
+# Whether an entity is a node, its id, and the keys that were set; None for a new relationship.
+_Journal = list[tuple[bool, int, Iterable[str] | None]]
 
 
 class NeedsRootError(Exception):
@@ -68,8 +70,10 @@ class Overlay:
 
     __slots__ = (
         "_allocator",
+        "_allows_duplicates",
         "_changed",
         "_entered",
+        "_journals",
         "_key_names",
         "_label_names",
         "_labelled",
@@ -90,7 +94,17 @@ class Overlay:
         "write_set",
     )
 
-    def __init__(self, root: Root, allocator: IdAllocator, allows_nested: bool = False) -> None:
+    def __init__(
+        self,
+        root: Root,
+        allocator: IdAllocator,
+        allows_nested: bool = False,
+        *,
+        allows_duplicates: bool = False,
+    ) -> None:
+        """With ``allows_duplicates``, whoever applies the changes must check unique keys."""
+        self._allows_duplicates = allows_duplicates
+        self._journals: tuple[_Journal, ...] = ()
         self._root = root
         self._allocator = allocator
         self.database = root.database
@@ -108,7 +122,7 @@ class Overlay:
         # Maps an index name, then a key, to the entities that the overlay has given that key. An
         # entity stays listed even if its key changes again.
         self._entered: dict[str, dict[bytes | None, list[int]]] = {}
-        # For each non-unique index, the changed entities that its next lookup must add to
+        # For each unchecked index, the changed entities that its next lookup must add to
         # ``_entered``.
         self._unentered: dict[str, list[int]] = {}
         # The nodes and relationships that may have lost a key under which they are indexed.
@@ -133,6 +147,11 @@ class Overlay:
         self._nodes.fresh.clear()
         self._relationships.fresh.clear()
         return taken
+
+    def start_journal(self) -> _Journal:
+        """Return a list to which each new relationship and each change of values is appended."""
+        self._journals += ([],)
+        return self._journals[-1]
 
     @property
     def base(self) -> Root:
@@ -289,13 +308,13 @@ class Overlay:
             old = zip(relationships, neighbours, strict=True)
             pairs = [pair for pair in old if pair[0] not in deleted] + pairs
         if has_gained and len(pairs) > 1:
-            pairs.sort(key=lambda pair: self._place(node, direction, pair[0]))
+            pairs.sort(key=lambda pair: self.place_of(node, direction, pair[0]))
         relationships, neighbours = zip(*pairs, strict=True) if pairs else ((), ())
         return relationships, neighbours
 
     def _gained(self, node: int, direction: str, types: Types) -> list[tuple[int, int]]:
         """The new relationships of a node, each with the node at its other end."""
-        return self._matching(self._new_at(node, types), node, direction, types)
+        return self.matching(self._new_at(node, types), node, direction, types)
 
     def _new_at(self, node: int, types: Types) -> Sequence[int]:
         """The new relationships of some types at a node, in both directions, oldest first."""
@@ -304,9 +323,10 @@ class Overlay:
             return by_type.get(types[0], ())
         return sorted(chain.from_iterable(by_type.values()))
 
-    def _matching(
+    def matching(
         self, relationships: Iterable[int], node: int, direction: str, types: Types
     ) -> list[tuple[int, int]]:
+        """The given relationships that an expansion of a node follows, with their other ends."""
         found: list[tuple[int, int]] = []
         for relationship in relationships:
             type_name, source, target = self.relationship_entry(relationship)
@@ -318,7 +338,7 @@ class Overlay:
                 found.append((relationship, source))
         return found
 
-    def _place(self, node: int, direction: str, relationship: int) -> tuple[bool, int, int]:
+    def place_of(self, node: int, direction: str, relationship: int) -> tuple[bool, int, int]:
         """The key by which ``Reads.expand`` orders the relationships of a node."""
         type_name, source, _ = self.relationship_entry(relationship)
         return direction == "both" and source != node, self._type_names.ids[type_name], relationship
@@ -334,7 +354,7 @@ class Overlay:
         if source in self._rewired and target in self._rewired:
             found = [each for each in found if each not in self._relationships.deleted]
             new = min(self._new_at(source, types), self._new_at(target, types), key=len)
-            gained = self._matching(new, source, direction, types)
+            gained = self.matching(new, source, direction, types)
             found += [each for each, end in gained if end == target]
         return found, looked_at
 
@@ -342,7 +362,7 @@ class Overlay:
         degree = self._root.node_degree(node, direction, types)
         if node not in self._rewired:
             return degree
-        lost = self._matching(self._lost.get(node, ()), node, direction, types)
+        lost = self.matching(self._lost.get(node, ()), node, direction, types)
         return degree + len(self._gained(node, direction, types)) - len(lost)
 
     # indexes
@@ -402,11 +422,11 @@ class Overlay:
     def _enter(self, indexes: Iterable[Index], owner: int) -> None:
         """Add an entity's current values to the overlay's index entries.
 
-        Raises ``NeedsRootError`` if a unique key is already taken.
+        Raises ``NeedsRootError`` if a unique key is already taken, unless duplicates are allowed.
         """
         for index in indexes:
             info = index.info
-            if index.unique:
+            if index.unique and not self._allows_duplicates:
                 values = self._indexed(info, owner)
                 if values[0] is None:
                     continue
@@ -414,7 +434,7 @@ class Overlay:
                 if key is not None and self._holders(index, key) not in ([], [owner]):
                     raise NeedsRootError
                 self._note_entry(info, key, owner)
-            elif index.ordered:
+            elif index.ordered or index.unique:
                 self._unentered.setdefault(info.name, []).append(owner)
 
     def _note_entry(self, info: IndexInfo, key: bytes | None, owner: int) -> None:
@@ -461,6 +481,8 @@ class Overlay:
             self._rewired.setdefault(end, {}).setdefault(type_name, []).append(new)
         self._note_created(self._relationships, new)
         self.counters.relationships_created += 1
+        for journal in self._journals:
+            journal.append((False, new, None))
         if properties:
             self._enter(self._root.schema.on_type(type_name), new)
         return new
@@ -483,6 +505,8 @@ class Overlay:
             raise NeedsRootError
         self._changed = True
         values = checked_values(values, self.write_set.allows_nested)
+        for journal in self._journals:
+            journal.append((of_node, owner, values))
         count = len(values)
         for key, value in values.items():
             if value is None:

@@ -25,12 +25,14 @@ from rayft.graph.cypher.syntax.variables import descendants
 __all__ = [
     "ROW_WISE",
     "WRITES",
+    "Mark",
     "Marks",
     "asserts",
     "has_state",
     "is_random",
     "is_random_condition",
     "is_random_step",
+    "is_repeatable_subquery",
     "is_row_wise",
     "is_write",
     "keys_read",
@@ -140,6 +142,13 @@ def asserts(tree: object) -> bool:
 def is_row_wise(node: p.Plan) -> bool:
     """Whether a step is pure and handles rows independently, so equal rows give equal output."""
     return type(node) in ROW_WISE and not is_write(node) and not tells_duplicates_apart(node)
+
+
+def is_repeatable_subquery(node: p.Plan) -> bool:
+    """Whether a step runs a subquery whose result depends only on its arguments and the graph."""
+    is_test = isinstance(node, p.SemiApply) and node.timing is p.Timing.WRITTEN
+    is_subquery = is_test or isinstance(node, p.Apply | p.RollUp)
+    return is_subquery and not is_write(node) and not is_random_step(node)
 
 
 def _calls(tree: object) -> list[_Call]:

@@ -18,6 +18,7 @@ from rayft.graph.cypher.algebra.effects import is_random, reads_structure
 from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun, fall_back
+from rayft.graph.cypher.codegen.shared_values import LastResult
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.expressions import collections
 from rayft.graph.cypher.expressions.comparison import (
@@ -39,6 +40,7 @@ from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Comp
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN, SCALAR_OPERATORS, negate
 from rayft.graph.cypher.runtime.value_types import conforms
 from rayft.graph.cypher.syntax.trees import junction_operands, variables_in, walk
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import boxed, has_references
 from rayft.graph.values.semantics import as_list, equals
@@ -54,6 +56,7 @@ _GROWING = frozenset((str, list))
 _PARAMETER_LENGTH_MAX = 65_536  # drawn: 0..16
 # The cost of evaluating an expression in its vectorized form, in steps (loop iterations).
 _VECTORIZED_STEPS = 30
+_LOOPS = (syntax.ListComprehension, syntax.Quantifier, syntax.Reduce)
 
 
 def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
@@ -64,7 +67,29 @@ def evaluate(g: Generator, expression: syntax.Expression, row: Row) -> Value:
             if isinstance(part, syntax.Parameter):
                 g.hoisted(g.call(_refuse_entities, _parameter(g, part, row).code))
         return _once(g, lambda: method(g, expression, row))
-    return method(g, expression, row)
+    if not g.is_piece or not (operands := _shared_operands(g, expression, row)):
+        return method(g, expression, row)
+    last = g.initial(g.call(LastResult))
+    with g.where(f"not {last}.holds_for({', '.join(operands)})"):
+        value = method(g, expression, row)
+        g.line(f"{last}.value = {value.code}")
+    return Value(g.assign(f"{last}.value"), value.kind, value.nullable)
+
+
+def _shared_operands(g: Generator, expression: syntax.Expression, row: Row) -> list[str]:
+    """The code of all that an expression depends on, if it may loop over a list that rows share."""
+    is_of_library = isinstance(expression, syntax.FunctionCall) and "." in expression.name
+    if not is_of_library and not isinstance(expression, _LOOPS):
+        return []
+    parts = [*walk(expression)]
+    values = [row[name] for name in sorted(variables_in(expression)) if name in row]
+    is_users = any(type(part) is syntax.FunctionCall and part.name in g.functions for part in parts)
+    if is_users or is_random(expression) or reads_structure(expression):
+        return []
+    if syntax.CaseSubject in map(type, parts) or any(value.kind in ENTITIES for value in values):
+        return []
+    values += [_parameter(g, part, row) for part in parts if isinstance(part, syntax.Parameter)]
+    return [value.code for value in values]
 
 
 def evaluate_boxed(g: Generator, expression: syntax.Expression, row: Row) -> str:
@@ -208,6 +233,11 @@ def _labelled(
         own = f"graph.relationship_entry({subject.code})[:1]"
         test = f"{names} in ((), {own})" if term.every else f"{own}[0] in {names}"
         return Value(g.assign(test), Kind.BOOL, nullable=False)
+    is_node = subject is not None and subject.kind is Kind.NODE and not subject.nullable
+    if subject is not None and is_node and isinstance(term, syntax.DynamicLabels):
+        names = g.call(given_names, evaluate_boxed(g, term.names, row))
+        tests = g.call(_label_tests, "graph", subject.code, names)
+        return Value(g.assign(g.call(all if term.every else any, tests)), Kind.BOOL, nullable=False)
     if subject is None or not _only_names(term):
         return _vectorized(g, expression, row)
     if subject.kind is Kind.RELATIONSHIP:
@@ -217,6 +247,10 @@ def _labelled(
     node = g.entity(subject, Kind.NODE)
     test = _label_test(term, lambda label: f"{g.accessor('label_test', label)}({node.code})")
     return Value(g.assign(g.unless_null(test, node)), Kind.BOOL, node.nullable)
+
+
+def _label_tests(graph: GraphReads, node: int, labels: tuple[str, ...]) -> list[bool]:
+    return [graph.label_test(label)(node) for label in labels]
 
 
 def _only_names(term: syntax.LabelTerm) -> bool:
@@ -459,10 +493,23 @@ def _equality(g: Generator, expression: syntax.Binary, row: Row) -> Value:
         return _compared(g, expression.operator, left, right)
     items = g.boxed(right)
     if not g.repeats or not _is_constant(g, expression.right):
-        return Value(g.assign(g.call(_is_member, "run", g.boxed(left), items)), Kind.BOOL)
+        test = g.call(_is_member, "run", g.boxed(left), items)
+        if g.is_piece:
+            last = g.initial(g.call(LastResult))
+            test = g.call(_is_shared_member, "run", last, g.boxed(left), items)
+        return Value(g.assign(test), Kind.BOOL)
     members = _once(g, lambda: Value(g.assign(g.call(_members, "run", items))))
     code = g.unless_null(f"{members.code}.contains({g.boxed(left)})", members)
     return Value(g.assign(code), Kind.BOOL)
+
+
+def _is_shared_member(run: FunctionRun, last: LastResult, value: Any, items: Any) -> Any:
+    """Evaluate IN. A list is hashed when a second row brings it."""
+    if items is None or not last.repeats(items):
+        return _is_member(run, value, items)
+    if last.value is None:
+        last.value = _members(run, items)
+    return last.value.contains(value)
 
 
 def _entity_of_element_id(expression: syntax.Expression, row: Row) -> Value | None:

@@ -132,6 +132,11 @@ class Generator(SourceCode):
         left = self._steps
         self.line(f"if ({left} := {left} - ({steps})) < 0: {left} = run.refill({left})")
 
+    @property
+    def used_steps(self) -> str:
+        """The code for the number of steps that the run has taken so far."""
+        return f"run.steps - {self._steps}"
+
     def settle_steps(self) -> None:
         """Generate code that subtracts the granted but unused steps from the run's work count."""
         self.line(f"run.steps -= {self._steps}")

@@ -8,9 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from itertools import chain
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.properties import below_run
 from rayft.graph.cypher.codegen.embedded import embedded
 from rayft.graph.cypher.codegen.expressions import condition, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
@@ -19,14 +23,18 @@ from rayft.graph.cypher.codegen.shortest import shortest_path
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.rows import path_through
-from rayft.graph.cypher.syntax import Expression, Literal, PathMode
+from rayft.graph.cypher.plan.walk import is_recheck, stacked, steps_of
+from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
+from rayft.graph.cypher.syntax import Expression, Literal, PathMode, Property, Variable
 from rayft.graph.cypher.syntax.trees import variables_in
+from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.storage.neighbour_tables import NeighbourTables
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import OPPOSITE
 from rayft.graph.values.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import Kind
 
-__all__ = ["PRODUCERS"]
+__all__ = ["PRODUCERS", "expand_by_value"]
 
 # The cost of fetching a node's relationships, in steps (loop iterations of generated code).
 _EXPAND_STEPS = 2
@@ -114,6 +122,66 @@ def _expand_all(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[
                 (plan.relationship, _relationship(relationship)),
                 (plan.target, _node(neighbour)),
             )
+
+
+def expand_by_value(
+    g: Generator, plan: p.Filter, enclosing: Enclosing
+) -> AbstractContextManager[Row] | None:
+    """In a piece, generate an expansion with equalities on properties as a lookup in a table.
+
+    Each row would otherwise test all relationships of a hub again. Returns None for other plans.
+    """
+    if not g.is_piece:
+        return None
+    step, above = below_run(_without_memo(plan), p.Filter, p.Prune)
+    tests = [each.predicate for each in above if type(each) is p.Filter and not is_recheck(each)]
+    if not isinstance(step, p.Expand) or is_random(tuple(tests)):
+        return None
+    new = bound_by(step)
+    equal: dict[tuple[bool, str], Expression] = {}
+    for side, value in chain(*map(equal_sides, tests)):
+        match side:
+            case Property(Variable(name), key) if name in new:
+                if new.isdisjoint(free_variables(value)):
+                    equal[name == step.target, key] = value
+    return _by_value(g, step, equal, tests, enclosing) if equal else None
+
+
+def _without_memo(plan: p.Filter) -> p.Plan:
+    """Put the steps of a ``Memoize`` below some filters in its place."""
+    memo, filters = below_run(plan, p.Filter)
+    if not isinstance(memo, p.Memoize):
+        return plan
+    steps = [step for step in steps_of(memo.inner) if not isinstance(step, p.Prune)]
+    return stacked([*steps, *filters], memo.input)
+
+
+@contextmanager
+def _by_value(
+    g: Generator,
+    plan: p.Expand,
+    equal: dict[tuple[bool, str], Expression],
+    tests: list[Expression],
+    enclosing: Enclosing,
+) -> Iterator[Row]:
+    shape = map(g.constant, (*_direction_and_types(plan), tuple(equal)))
+    tables = g.initial(g.call(NeighbourTables, "graph", *shape, "run.take_time"))
+    link, end = g.local(), g.local()
+    with g.rows(plan.input, enclosing) as row, ExitStack() as blocks:
+        known = (plan.source, plan.target) if plan.into else (plan.source,)
+        nodes = [g.entity(row[name], Kind.NODE) for name in known if name is not None]
+        blocks.enter_context(g.where_present(*nodes))
+        values = tuple_of([evaluate_boxed(g, value, row) for value in equal.values()])
+        g.charge(_EXPAND_STEPS)
+        find = NeighbourTables.candidates_between if plan.into else NeighbourTables.candidates
+        pairs = g.assign(g.call(find, tables, *[node.code for node in nodes], values))
+        blocks.enter_context(g.loop(f"{link}, {end}", pairs, enclosing.stops, pairs))
+        blocks.enter_context(g.where(*_unused(g, link, plan.distinct_from, row)))
+        target = None if plan.into else plan.target
+        longer = _bound(row, (plan.relationship, _relationship(link)), (target, _node(end)))
+        for test in tests:
+            blocks.enter_context(g.where(condition(g, test, longer)))
+        yield longer
 
 
 @contextmanager

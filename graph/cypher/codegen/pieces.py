@@ -29,7 +29,7 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.storage.entity_changes import RelationshipDeleted
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.writes.regrouped import in_columns
-from rayft.graph.values.references import boxed, has_references
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, boxed, has_references
 from rayft.graph.values.vector import Chunk, Kind
 
 __all__ = ["run_piece"]
@@ -58,7 +58,7 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
     """
     writer, context = writer_of(execution), execution.context
     read = {name: rows.columns[name] for name in sorted(read_for(write.plan, ()))}
-    if writer.has_deleted and not _are_alive(Chunk(read, rows.length), context):
+    if writer.may_meet_deleted and not _are_alive(Chunk(read, rows.length), context):
         return None  # only the operators notice an entity that an earlier step has deleted
     kinds = tuple(
         (name, vector.kind if vector.kind in ENTITIES else Kind.OBJECT)
@@ -74,11 +74,18 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
         return None
     columns = [vector.to_list() for vector in read.values()]
     parameters = {**context.parameters, _ROWS: zip(range(rows.length), *columns, strict=True)}
-    overlay = Overlay(writer.root, writer.allocator, execution.budget.nested_properties)
+    overlay = Overlay(
+        writer.root, writer.allocator, execution.budget.nested_properties, allows_duplicates=True
+    )
     with execution.budget.nested() as limits:
         steps_max = program.row_steps_max * rows.length
         run = FunctionRun(
-            overlay, limits, steps_max, context.without_cache, granted_max=_STEPS_AT_ONCE_MAX
+            overlay,
+            limits,
+            steps_max,
+            context.without_cache,
+            granted_max=_STEPS_AT_ONCE_MAX,
+            execution=execution,
         )
         try:
             with writer.calls.kept_if_raised(context):
@@ -100,17 +107,42 @@ def run_piece(write: GeneratedRows, execution: Execution, rows: Chunk) -> Chunk 
 
 def _are_alive(rows: Chunk, context: Context) -> bool:
     """Whether the rows and the parameters certainly hold no deleted entity."""
-    if context.may_hold_entities(frozenset(context.parameters)):
-        return False
     root = context.root
+    has_entities = context.may_hold_entities(frozenset(context.parameters))
+    if has_entities and _holds_deleted([*context.parameters.values()], context):
+        return False
     for vector in rows.columns.values():
         if vector.kind in ENTITIES:
             alive = root.nodes_alive if vector.kind is Kind.NODE else root.relationships_alive
             if not alive(vector.data[~vector.null_mask()]).all():
                 return False
-        elif vector.kind is Kind.OBJECT and has_references(boxed(vector)):
+        elif vector.kind is Kind.OBJECT and _holds_deleted(boxed(vector), context):
             return False
     return True
+
+
+def _holds_deleted(values: list[Any], context: Context) -> bool:
+    """Whether a deleted entity is among the values, or in their lists, maps and paths."""
+    pending = [*values] if has_references(values) else []
+    visited: set[int] = set()
+    nodes: list[int] = []
+    relationships: list[int] = []
+    for value in pending:
+        if type(value) is NodeRef:
+            nodes.append(value.id)
+        elif type(value) is RelationshipRef:
+            relationships.append(value.id)
+        elif type(value) is PathRef:
+            nodes += value.nodes
+            relationships += value.relationships
+        elif isinstance(value, list | tuple | dict) and id(value) not in visited:
+            context.deadline_check()
+            visited.add(id(value))
+            pending += value.values() if isinstance(value, dict) else value
+    return not (
+        context.root.nodes_alive(np.array(nodes, np.int64)).all()
+        and context.root.relationships_alive(np.array(relationships, np.int64)).all()
+    )
 
 
 def _generate(write: GeneratedRows, kinds: dict[str, Kind]) -> _PieceProgram:

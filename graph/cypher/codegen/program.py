@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import fields, is_dataclass
-from typing import Any
+from functools import partial
+from typing import TYPE_CHECKING, Any
 
 from rayft._dataclasses import dataclass
+from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import is_repeatable_subquery
 from rayft.graph.cypher.codegen import (
     aggregation,
     ordering,
@@ -26,6 +29,11 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax import FunctionCall
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.codegen import kept
+else:
+    kept = LazyModule("rayft.graph.cypher.codegen.kept")
 
 __all__ = ["Program", "generate", "new_generator"]
 
@@ -93,7 +101,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.Top: "items limit skip presorted exhaust",
     p.Union: "parts names",
     p.Unwind: "source variable needed",
-    p.Update: "items",
+    p.Update: "items ends_clause",
     p.VariableExpand: (
         "source relationship target types direction minimum maximum into "
         "reverse test distinct_from reach mode length pooled longest end_test cost_limit any_order"
@@ -144,7 +152,9 @@ def new_generator(
         # A run that falls back would call these twice, and they may do anything.
         if (name in functions and not is_piece) or name.startswith("apoc.cypher."):
             raise NotGeneratedError(f"the statement calls {name}()")
-    return Generator(_producer_of, procedures, functions, is_piece)
+    return Generator(
+        _producer_in_piece if is_piece else _producer_of, procedures, functions, is_piece
+    )
 
 
 def _called(plan: p.Plan) -> Iterator[str]:
@@ -169,6 +179,15 @@ def _without_recheck(
     none: it falls back to the operators at the first error.
     """
     return g.rows(plan.input, enclosing)
+
+
+def _producer_in_piece(plan: p.Plan) -> Producer:
+    if isinstance(plan, p.DynamicLabelScan) and plan.every:
+        return scans.dynamic_label_scan
+    producer = _producer_of(plan)
+    if is_repeatable_subquery(plan) or isinstance(plan, p.CountStore):
+        return partial(kept.kept_subquery, producer)
+    return producer
 
 
 def _producer_of(plan: p.Plan) -> Producer:

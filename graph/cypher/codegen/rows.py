@@ -9,6 +9,7 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.expressions import condition, evaluate, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator, Row, Value
+from rayft.graph.cypher.codegen.patterns import expand_by_value
 from rayft.graph.cypher.codegen.run import FallbackError
 from rayft.graph.cypher.codegen.scans import scan_by_value
 from rayft.graph.cypher.codegen.source import tuple_of
@@ -26,7 +27,8 @@ def _argument(g: Generator, plan: p.Argument, enclosing: Enclosing) -> Iterator[
 
 
 def _filter(g: Generator, plan: p.Filter, enclosing: Enclosing) -> AbstractContextManager[Row]:
-    return scan_by_value(g, plan, enclosing) or _tested(g, plan, enclosing)
+    by_value = scan_by_value(g, plan, enclosing) or expand_by_value(g, plan, enclosing)
+    return by_value or _tested(g, plan, enclosing)
 
 
 @contextmanager

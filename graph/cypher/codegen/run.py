@@ -91,6 +91,7 @@ class FunctionRun(Struct, eq=False):
     _new_context: Callable[[], Context]
     steps: int = FIRST_STEPS  # used or granted so far
     granted_max: int = _STEPS_AT_ONCE_MAX
+    execution: object = None  # in a piece, the ``Execution`` of its statement
     _granted: int = FIRST_STEPS
     _context: Context | None = None
     _work: Work | None = None

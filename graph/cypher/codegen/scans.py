@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import replace
 from functools import partial
 from itertools import chain
-from typing import Any
+from typing import Any, cast
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
@@ -16,18 +16,21 @@ from rayft.graph.cypher.codegen.expressions import condition, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.rows import stored_count
 from rayft.graph.cypher.operators.scans import denoted_id
+from rayft.graph.cypher.operators.writes.merge_lookups import index_for
 from rayft.graph.cypher.plan.walk import is_recheck
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides
 from rayft.graph.cypher.syntax import Binary, Expression, Property, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
+from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.semantics import as_list
 from rayft.graph.values.vector import Kind
 
-__all__ = ["PRODUCERS", "scan_by_value"]
+__all__ = ["PRODUCERS", "dynamic_label_scan", "scan_by_value"]
 
 # The extra cost, in steps, of each scanned node in an overlay with many changes.
 _OVERLAY_SCAN_STEPS = 7
@@ -109,6 +112,45 @@ def _by_value(
         for test in tests:
             blocks.enter_context(g.where(condition(g, test, found)))
         yield found
+
+
+@contextmanager
+def dynamic_label_scan(
+    g: Generator, plan: p.DynamicLabelScan, enclosing: Enclosing
+) -> Iterator[Row]:
+    """In a piece, generate the search for nodes that have all of some computed labels."""
+    finders = g.initial("{}")
+    with g.rows(plan.input, enclosing) as row:
+        labels = g.call(given_names, evaluate_boxed(g, plan.names, row))
+        values = [f"{g.constant(key)}: {evaluate_boxed(g, v, row)}" for key, v in plan.values]
+        ids = g.call(_labelled, "run", finders, labels, f"{{{', '.join(values)}}}")
+        with _each(g, plan, row, ids, enclosing, sized=True) as found:
+            yield found
+
+
+def _labelled(
+    run: FunctionRun, finders: dict[Any, Any], labels: tuple[str, ...], values: dict[str, Any]
+) -> list[int]:
+    """The nodes with ``labels`` that may have ``values``. ``finders`` caches how to find them."""
+    graph = cast(Overlay, run.graph)
+    if labels not in finders:
+        index = index_for(graph.base, labels, values)
+        finders[labels] = (
+            index,
+            index and graph.seeker(NODE, *index),
+            [*map(graph.label_test, labels)],
+        )
+    index, seek, tests = finders[labels]
+    first = labels[0] if labels else None
+    if index is not None:
+        ids = seek([values[key] for key in index[1]])
+    elif values:
+        ids = graph.nodes_with(first, tuple(values), [*values.values()], run.take_time)
+    else:
+        run.spend(graph.base.node_count if first is None else graph.base.label_count(first))
+        ids = [*graph.each_node(first)]
+    run.spend(_SEEK_STEPS + len(ids))
+    return [id for id in ids if all(test(id) for test in tests)]
 
 
 @contextmanager

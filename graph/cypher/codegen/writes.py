@@ -19,7 +19,7 @@ from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.writes.create import one_type
 from rayft.graph.cypher.operators.writes.statement_writer import map_of
-from rayft.graph.cypher.syntax import Expression, MapLiteral, Variable
+from rayft.graph.cypher.syntax import Expression, MapLiteral
 from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.reading.interface import GraphReads
@@ -110,7 +110,7 @@ def _names(g: Generator, fixed: tuple[str, ...], given: Sequence[Expression], ro
 def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
     entities: tuple[p.CreateNode | p.CreateRelationship, ...] = (*plan.nodes, *plan.relationships)
     types = [new.name for new in plan.relationships if new.name is not None]
-    if any(node.names for node in plan.nodes):
+    if any(node.names for node in plan.nodes) and not g.is_piece:
         raise NotGeneratedError("MERGE has dynamic labels")
     names = [new.variable for new in entities] + ([plan.path[0]] if plan.path else [])
     before = g.collected(plan.input, enclosing)
@@ -244,15 +244,10 @@ def _replacing(
 def _delete(g: Generator, plan: p.Delete, enclosing: Enclosing) -> Iterator[Row]:
     rows = g.collected(plan.input, enclosing)
     values = g.assign("[]")
-    deletion = g.call(_delete_all, "run", values, str(plan.detach))
     with rows.rows() as row:
         for expression in plan.expressions:
             g.line(f"{values}.append({evaluate_boxed(g, expression, row)})")
-        # Mere variables read nothing, and an overlay must delete relationships before their nodes.
-        if not all(isinstance(expression, Variable) for expression in plan.expressions):
-            g.line(deletion)
-            g.line(f"{values}.clear()")
-    g.line(deletion)
+    g.line(g.call(_delete_all, "run", values, str(plan.detach)))
     with rows.rows(enclosing.stops) as row:
         yield row
 

@@ -36,6 +36,8 @@ class Compiler:
         self.methods = methods
         # The columns of the stage that was compiled last, for the ``PreviousStage`` of the next.
         self.previous: Columns = {}
+        # While the inner plan of a write is compiled: what each of its operators is passed through.
+        self.in_write: Callable[[p.Plan, Operator], Operator] | None = None
         self.numbers = {id(node): number for number, node in enumerate(walk(plan))}
 
     def compile(self, plan: p.Plan, outer: Columns) -> tuple[Operator, Columns]:
@@ -49,6 +51,7 @@ class Compiler:
         else:
             make = self.methods[type(plan)]
             operator, columns = make(self, plan, outer)
+            operator = operator if self.in_write is None else self.in_write(plan, operator)
         operator.number = self.numbers.get(id(plan), -1)
         if isinstance(plan, (p.Aggregation, p.Extend, p.Filter, p.Project)):
             operator.keys_read = keys_read(plan)

@@ -3,14 +3,27 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.binder.substitution import replaced
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ArgumentOperator, Operator
 from rayft.graph.cypher.operators.writes import create
 from rayft.graph.cypher.operators.writes.delete import DeleteOperator
 from rayft.graph.cypher.operators.writes.merge import MergeOperator
 from rayft.graph.cypher.operators.writes.statement_writer import PropertySource
 from rayft.graph.cypher.operators.writes.update import UpdateGroup, UpdateOperator, UpdateStep
-from rayft.graph.cypher.syntax import Expression, Literal, MapLiteral, Parameter, Property, Variable
+from rayft.graph.cypher.operators.writes.waves import OLD_VALUE
+from rayft.graph.cypher.runtime.evaluation import Compiled, Scope
+from rayft.graph.cypher.syntax import (
+    Expression,
+    Index,
+    Literal,
+    MapLiteral,
+    Parameter,
+    Property,
+    Variable,
+)
 from rayft.graph.cypher.syntax.variables import descendants
 from rayft.graph.values.vector import Kind
 
@@ -76,10 +89,11 @@ def _update_operator(
             subjects[run[0].subject],
             tuple(_step(compiler, item, columns) for item in run),
             _accumulated(run),
+            _from_old_value(compiler, run, columns),
         )
         for run in runs
     )
-    return UpdateOperator(source, compiler.generated(plan), groups)
+    return UpdateOperator(source, compiler.generated(plan), groups, plan.ends_clause)
 
 
 def _accumulated(items: tuple[p.UpdateItem, ...]) -> str | None:
@@ -90,6 +104,21 @@ def _accumulated(items: tuple[p.UpdateItem, ...]) -> str | None:
         return None
     parts = descendants(tuple(item.value for item in setting))
     return subject.name if any(type(part) is Property and part in own for part in parts) else None
+
+
+def _from_old_value(
+    compiler: Compiler, items: tuple[p.UpdateItem, ...], columns: Columns
+) -> Compiled | None:
+    """Compile ``UpdateGroup.from_old_value``, if the items have that form."""
+    first, *others = items
+    is_lone = first.action == "dynamic_property" and all(item.value is None for item in others)
+    if not is_lone or not isinstance(first.subject, Variable) or is_random(first.names):
+        return None
+    value = replaced(first.value, {Index(first.subject, first.names[0]): Variable(OLD_VALUE)})
+    if value is None or value == first.value:
+        return None
+    scope = Scope({**columns, OLD_VALUE: None}, compiler.functions, "", frozenset(columns))
+    return compile_expression(value, scope)
 
 
 def _is_fixed(item: p.UpdateItem) -> bool:

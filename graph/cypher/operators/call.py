@@ -12,7 +12,7 @@ import numpy as np
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, pick
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.writes.batches import BatchRows, in_row_order, in_turn, recorded
-from rayft.graph.cypher.operators.writes.procedure_writes import CALL_ROW, ProcedureWrites
+from rayft.graph.cypher.operators.writes.procedure_writes import ProcedureWrites
 from rayft.graph.cypher.operators.writes.statement_writer import consume, writer_of
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -21,6 +21,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.reading.accesses import OutOfOrderError
 from rayft.graph.storage.reading.recorded import RecordedReads
+from rayft.graph.storage.reading.watches import WATCHED_ROW
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
@@ -92,15 +93,15 @@ class ProcedureCallOperator(Operator):
         if writer.is_optimized and chunk.length > 1:
             call.changes.flush()
             early: _Arguments = ()
-            numbered = chunk.with_columns({CALL_ROW: Vector(Kind.INT, arange(chunk.length))})
+            numbered = chunk.with_columns({WATCHED_ROW: Vector(Kind.INT, arange(chunk.length))})
             with recorded(execution) as log, suppress(GraphError, OutOfOrderError):
-                own = BatchRows(execution, numbered, log, [CALL_ROW]).reading(execution)
+                own = BatchRows(execution, numbered, log, [WATCHED_ROW]).reading(execution)
                 early = self._evaluated(own, chunk)
-            with writer.watching(log):
+            with writer.watching(log) as watch:
                 for arguments in early:
                     if log.is_refused:
                         break
-                    call.changes.row = done
+                    watch.row = done
                     yield arguments
                     done += 1
         for row in range(done, chunk.length):

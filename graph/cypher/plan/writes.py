@@ -59,9 +59,13 @@ class UpdateItem:
 
 @dataclass(frozen=True, slots=True)
 class Update(Step):
-    """SET and REMOVE. The effect is that of applying all items to one row before the next row."""
+    """SET and REMOVE. The effect is that of applying all items to one row before the next row.
+
+    Without ``ends_clause``, more items of the clause follow, so uniqueness is not checked yet.
+    """
 
     items: tuple[UpdateItem, ...]
+    ends_clause: bool = True
 
     def simultaneous(self) -> list[tuple[UpdateItem, ...]]:
         """Group the items that take effect at once: adjacent assignments to one entity."""

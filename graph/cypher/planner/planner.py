@@ -282,10 +282,7 @@ def _mutation(
     if isinstance(clause := mutation.clause, s.Foreach):
         elements = _unwind(context, p.Argument(), clause.source, clause.variable, scope)
         return plan_foreach(context, (plan, scope), elements, clause.clauses), scope
-    planner = _WRITES[type(clause)]
-    return as_one_clause(
-        context, (plan, scope), clause, lambda on: planner(context, on, clause, scope)
-    )
+    return _WRITES[type(clause)](context, plan, clause, scope)
 
 
 def _call(context: PlannerContext, plan: p.Plan, call: s.CallProcedure, scope: Scope) -> Planned:

@@ -65,11 +65,14 @@ def applied(
 
 
 def as_one_clause(
-    context: PlannerContext, outer: Planned, clause: s.Clause, plan_on: Callable[[p.Plan], Planned]
+    context: PlannerContext,
+    outer: Planned,
+    clause: s.Clause | tuple[object, ...],
+    plan_on: Callable[[p.Plan], Planned],
 ) -> Planned:
     """Plan a clause that writes, so that a row takes all its steps before the next row does.
 
-    ``plan_on`` plans the clause on top of a given plan.
+    ``clause`` may be some items of a SET or REMOVE. ``plan_on`` plans it on top of a given plan.
     """
     plan, scope = outer
     inner, after = plan_on(p.Argument(rows=plan.rows))
@@ -80,7 +83,7 @@ def as_one_clause(
     named = mentioned(clause).union(name for _, name in getattr(clause, "yields", None) or ())
     seen = {name: kind for name, kind in scope.items() if name in named}
     found = {name: kind for name, kind in after.items() if name in named and name not in scope}
-    is_unit = isinstance(clause, (s.Delete, s.Remove, s.Set))
+    is_unit = isinstance(inner, p.Update)
     step = applied(context, plan, inner, seen, None if is_unit else found)
     return replace(step, is_clause=True, rows=inner.rows), scope | found
 

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.columns import extended
+from rayft.graph.cypher.algebra.columns import columns_of, extended
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan.walk import stacked
 from rayft.graph.cypher.planner.context import Planned, PlannerContext, Scope
 from rayft.graph.cypher.planner.nested_updates import with_nested_updates
+from rayft.graph.cypher.planner.subqueries import as_one_clause
+from rayft.graph.cypher.planner.update_stages import Items, stages_of
 from rayft.graph.cypher.syntax.label_logic import assigned
 from rayft.graph.cypher.syntax.variables import Names, free_variables, has_pattern, rewrite
 from rayft.graph.values.vector import Kind
@@ -82,7 +85,32 @@ def _read_by(pattern: s.PathPattern) -> Names:
 
 
 def plan_create(context: PlannerContext, plan: p.Plan, clause: s.Create, scope: Scope) -> Planned:
-    """Plan a CREATE. A path that reads an earlier path's entities gets a separate step."""
+    """Plan a CREATE. Its patterns and subqueries are computed for all rows first.
+
+    Only a value that reads a new variable of the clause must wait for the path that binds it.
+    """
+    if not has_pattern(clause):
+        plan_on = partial(_create_steps, context, clause, scope)
+        return as_one_clause(context, (plan, scope), clause, plan_on)
+    whole = _Created(context, scope)
+    for pattern in clause.patterns:
+        whole.add(pattern)
+    new = whole.scope.keys() - scope.keys()
+
+    def visit(part: object) -> object:
+        nonlocal plan
+        if not isinstance(part, s.Expression) or isinstance(part, s.MapLiteral):
+            return None
+        if new.isdisjoint(free_variables(part)):
+            plan, part = context.lift(plan, part, scope)
+        return part
+
+    clause = rewrite(clause, visit)
+    return _create_steps(context, clause, scope, plan)
+
+
+def _create_steps(context: PlannerContext, clause: s.Create, scope: Scope, plan: p.Plan) -> Planned:
+    """A path that reads an earlier path's entities gets a separate step."""
     created = _Created(context, scope)
     for pattern in clause.patterns:
         if _read_by(pattern) & (created.scope.keys() - scope.keys()):
@@ -120,13 +148,47 @@ def _update_item(item: s.SetItem | s.RemoveItem) -> p.UpdateItem:
 def plan_update(
     context: PlannerContext, plan: p.Plan, clause: s.Set | s.Remove, scope: Scope
 ) -> Planned:
+    """Plan a SET or REMOVE. A row computes its values and labels when its turn comes."""
     items = with_nested_updates(map(_update_item, clause.items), scope)
-    # A subquery must see what the items before it have written, so it begins a new step.
-    parts: list[tuple[p.UpdateItem, ...]] = []
-    for run in p.Update(plan, items).simultaneous():
-        parts += [run] if has_pattern(run) or not parts else [parts.pop() + run]
+    columns = scope
+    if isinstance(clause, s.Remove):
+        plan, items = _with_fixed_owners(context, plan, items, scope)
+        columns = {**dict.fromkeys(sorted(free_variables(items) & columns_of(plan))), **scope}
+    if not has_pattern(items):
+        return p.Update(plan, items, rows=plan.rows), scope
+    stages = stages_of(p.Update(plan, items).simultaneous(), context.query.types)
+    for stage in stages:
+        plan_on = partial(_update_steps, context, stage, stage is stages[-1], columns)
+        plan, _ = as_one_clause(context, (plan, columns), tuple(stage), plan_on)
+    return plan, scope
+
+
+def _with_fixed_owners(
+    context: PlannerContext, plan: p.Plan, items: Items, scope: Scope
+) -> tuple[p.Plan, Items]:
+    """Compute for all rows first from which entities a REMOVE takes properties, as Neo4j does."""
+    owners: dict[s.Expression, str] = {}
+    fixed = []
+    for written in items:
+        is_label = written.value is None
+        plan, item = (plan, written) if is_label else context.lift(plan, written, scope)
+        if item.action != "merge" and not isinstance(item.subject, s.Variable):
+            name = owners.setdefault(item.subject, context.fresh("v"))
+            item = replace(item, subject=s.Variable(name))
+        fixed.append(item)
+    return extended(plan, {name: owner for owner, name in owners.items()}), tuple(fixed)
+
+
+def _update_steps(
+    context: PlannerContext, stage: list[Items], is_last: bool, scope: Scope, plan: p.Plan
+) -> Planned:
+    # The conditions and lists around a subquery may read what the items before it have written.
+    parts: list[Items] = []
+    for group in stage:
+        parts += [group] if has_pattern(group) or not parts else [parts.pop() + group]
     for part in parts:
-        plan = p.Update(*context.lift(plan, part, scope), rows=plan.rows)
+        ends_clause = is_last and part is parts[-1]
+        plan = p.Update(*context.lift(plan, part, scope), ends_clause, rows=plan.rows)
     return plan, scope
 
 
@@ -140,6 +202,12 @@ def plan_delete(context: PlannerContext, plan: p.Plan, clause: s.Delete, scope: 
 
 
 def plan_merge(context: PlannerContext, plan: p.Plan, clause: s.Merge, scope: Scope) -> Planned:
+    """Plan a MERGE. A row computes its patterns and subqueries when its turn comes."""
+    plan_on = partial(_merge_steps, context, clause, scope)
+    return as_one_clause(context, (plan, scope), clause, plan_on)
+
+
+def _merge_steps(context: PlannerContext, clause: s.Merge, scope: Scope, plan: p.Plan) -> Planned:
     # Name all anonymous elements, so that matching and creating bind the same columns.
     plan, pattern = context.lift(plan, context.named(clause.pattern), scope)
     plan, pattern = _with_fixed_values(context, plan, pattern)

@@ -284,9 +284,10 @@ def _copy(call: Call, node: NodeRef, skipped: Iterable[str]) -> NodeRef:
 )
 def clone_nodes(call: Call, nodes: Any, whole: bool, skipped: Any) -> Iterator[Any]:
     for node in nodes or ():
+        call.changes.flush()
         try:
             copied = _copy(call, node, skipped or ())
-            call.changes.flush()
+            call.changes.flush(checks_unique=True)
         except GraphError as error:  # the copy violates a constraint
             yield node.id, None, str(error.message)
             continue

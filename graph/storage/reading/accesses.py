@@ -47,6 +47,8 @@ ALL_NODES = ""
 _IDS_MAX = 1 << 21  # drawn: 0..256
 # The memory of an access, in ids.
 _IDS_PER_ACCESS = 64
+# ``AccessLog.compact`` leaves up to this many reads of one name apart.
+_SEPARATE_READS_MAX = 4  # drawn: 1..2
 
 
 class OutOfOrderError(Exception):
@@ -94,6 +96,12 @@ class Entities:
         if not len(self.ids) or not len(later.ids):
             return True
         clause = next((name for name in reversed([*self.rows]) if name in later.rows), None)
+        if len(later.ids) == 1:  # the same test without arrays, which is several times faster
+            order, ascending = self._sorted
+            place = int(ascending.searchsorted(later.ids[0], side="right")) - 1
+            if ascending[place] != later.ids[0]:
+                return True
+            return clause is not None and self.rows[clause][order[place]] <= later.rows[clause][0]
         if clause is None:
             small, large = sorted((self, later), key=lambda each: len(each.ids))
             return not len(small._last_places(large.ids)[0])
@@ -139,7 +147,6 @@ class AccessLog:
         # Single ids that were read, by space and name. They become an access at the next write.
         self._singles: dict[tuple[str, str | None], list[int]] = defaultdict(list)
         self._ids = 0
-        self._last_readers: dict[Access, dict[int, int]] = {}
         # From these ids on, an entity may be one that the batch creates.
         self.new_ids = {NODE: root.next_node_id, RELATIONSHIP: root.next_relationship_id}
         self._has_other = self.has_writes = False
@@ -196,22 +203,20 @@ class AccessLog:
             return not self.is_empty
         return not all(self._are_in_order(earlier, later) for earlier in self._meeting(later))
 
-    def last_readers(self, write: Access, clause: str) -> Mapping[int, int]:
-        """For each entity, the last row of ``clause`` that has read what a write changes.
-
-        Any other access that the write meets refuses the log. No read may be added afterwards.
-        """
-        if (found := self._last_readers.get(write)) is None:
-            found = self._last_readers[write] = {}
-            self.is_refused |= self._has_other
-            for earlier in self._meeting(write):
-                if earlier.entities is None or clause not in earlier.entities.rows:
-                    self.refuse()
-                    break
-                ids, rows = earlier.entities.ids.tolist(), earlier.entities.rows[clause].tolist()
-                for id, row in zip(ids, rows, strict=True):
-                    found[id] = max(row, found.get(id, 0))
-        return found
+    def compact(self) -> None:
+        """Join many reads of one name whose rows are unknown, so that a write tests few of them."""
+        for by_name in self._accesses.values():
+            for accesses in by_name.values():
+                ids = {
+                    each: each.entities.ids
+                    for each in accesses
+                    if each.action is Action.READ and each.entities and not each.entities.rows
+                }
+                if len(ids) > _SEPARATE_READS_MAX:
+                    joined = Entities(distinct(np.concatenate([*ids.values()])))
+                    accesses[next(iter(ids))._replace(entities=joined)] = None
+                    for each in ids:
+                        del accesses[each]
 
     def _meeting(self, later: Access) -> Iterator[Access]:
         """The accesses whose order with ``later`` matters if they concern the same entity."""

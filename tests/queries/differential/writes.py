@@ -134,7 +134,7 @@ _CHAIN = [{"i": i, "r": i, "key": i + _NODES // 2} for i in range(_NODES - 1)]
 # The order of the chain, the opposite, rows that share nothing, and rows that repeat.
 ROWS = {
     "chain": _CHAIN[:10],
-    "reversed": _CHAIN[::-1][:14],
+    "reversed": [row | {"i": i} for i, row in enumerate(_CHAIN[::-1][:14])],
     "apart": [row | {"key": 3 * row["i"]} for row in _CHAIN[::2]],
     "repeated": [{"i": i, "r": 2 * (i * 7 % 9), "key": 19 + i * 5 % 9} for i in range(27)],
 }

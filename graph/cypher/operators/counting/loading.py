@@ -33,6 +33,7 @@ from rayft.graph.storage.adjacency import BUILDING_BYTES, AdjacencyMatrix, Edges
 from rayft.graph.storage.adjacency.runs import concatenated, taken
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.recorded import RecordedReads
 from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
@@ -133,7 +134,7 @@ class Factors:
             pairs = self._pairs_of(((number, False),))
             for side, end in enumerate((source, target)):
                 if end not in self.weights:
-                    nodes = pairs.targets if side else pairs.sources
+                    nodes = self._candidates(number, side, pairs)
                     self.weights[end] = self._tested(end, Weights(nodes), (number, side))
             if number + 1 < len(links):
                 self._narrow(number, number + 1)
@@ -203,6 +204,17 @@ class Factors:
         return groups
 
     # nodes
+
+    def _candidates(self, number: int, side: int, pairs: Pairs) -> IntArray:
+        """The nodes at one side of a link.
+
+        A batch of writes takes only those that it can reach, since any read may become a conflict.
+        """
+        others = self.weights.get(self._ends[number][1 - side])
+        is_recorded = isinstance(self._execution.context.root, RecordedReads)
+        if others is None or not is_recorded or self._compiled.pattern.links[number].role == "none":
+            return pairs.targets if side else pairs.sources
+        return (pairs.flipped if side else pairs).summed(others).nodes
 
     def _tested(
         self, variable: int, weights: Weights, found_by: tuple[int, int] = (-1, 0)

@@ -116,10 +116,11 @@ def in_row_order(execution: Execution, chunks: list[Chunk]) -> list[Chunk]:
 
 
 @contextmanager
-def recorded(execution: Execution) -> Iterator[AccessLog]:
+def recorded(execution: Execution, log: AccessLog | None = None) -> Iterator[AccessLog]:
     """Record what the block reads of the graph, and refuse its calls with outside effects."""
     context, writer = execution.context, writer_of(execution)
-    outer, log = writer.calls.batch, AccessLog(stored_root(writer.root))
+    outer, log = writer.calls.batch, log or AccessLog(stored_root(writer.root))
+    log.is_closed = False
     writer.calls.batch = log
     context.root = RecordedReads(writer.root, log)
     writer.applied += 1  # what operators have cached was read before, and must be read again

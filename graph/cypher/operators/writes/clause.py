@@ -1,14 +1,16 @@
 """What a clause that writes means for many rows, and the choice of a faster way to run it.
 
 A clause ends for all rows before the next clause begins. Within a clause or a subquery, each row
-sees what earlier rows wrote. ``WriteOperator.row_by_row`` is that definition, and is all that runs
-with ``CYPHER optimizer=off``. Otherwise the rows are first tried as a batch (``batches.py``), and
-then as generated code (``generated_rows.py``). ``DESIGN.md`` says why that gives the same outcome.
+sees what earlier rows wrote, except in what is computed first (``DESIGN.md``).
+``WriteOperator.row_by_row`` is that definition, and is all that runs with ``CYPHER optimizer=off``.
+Otherwise the rows are first tried as a batch (``batches.py``), and then as generated code
+(``generated_rows.py``). ``DESIGN.md`` says why that gives the same outcome.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import nullcontext
 
 from rayft.graph.cypher.operators.base import Execution, Operator, regrouped, slices
 from rayft.graph.cypher.operators.writes.batches import BatchHistory, in_batch, savepoint, try_batch
@@ -23,7 +25,7 @@ __all__ = ["WriteOperator"]
 class WriteOperator(Operator):
     """Base of the operators for CREATE, MERGE, SET, REMOVE, DELETE and subqueries that write."""
 
-    __slots__ = ("generated", "has_second_chance", "history", "input")
+    __slots__ = ("ends_clause", "generated", "has_second_chance", "history", "input")
 
     # Whether ``write_rows`` gives the output. Otherwise the input rows are passed on.
     gives_rows = True
@@ -33,6 +35,7 @@ class WriteOperator(Operator):
         self.generated = generated
         self.history = BatchHistory()
         self.has_second_chance = False
+        self.ends_clause = True
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
         """Write for one row, or for a batch. A batch may take its steps in any order.
@@ -49,10 +52,11 @@ class WriteOperator(Operator):
         writer, chunks = writer_of(execution), consume(self.input, execution)
         size = self.rows_max(execution) if writer.batch is None else None
         found: list[Chunk] = []
-        for rows in regrouped(chunks, size):
-            is_final = not self.has_second_chance or rows.length == 1 or writer.batch is not None
-            found += (self.write if is_final else self._write_leniently)(execution, rows)
-        if execution.partition is None:
+        with writer.keeping_results() if execution.partition is None else nullcontext():
+            for rows in regrouped(chunks, size):
+                is_lenient = self.has_second_chance and rows.length > 1 and writer.batch is None
+                found += (self._write_leniently if is_lenient else self.write)(execution, rows)
+        if execution.partition is None and self.ends_clause:
             writer.check_unique()
         yield from regrouped(found if self.gives_rows else chunks, execution.chunk_rows)
 
@@ -88,6 +92,7 @@ class WriteOperator(Operator):
             raise
         except GraphError as error:
             go_back()
+            writer_of(execution).kept.clear()
             return self.second_chance(execution, rows, error)
 
     def second_chance(self, execution: Execution, rows: Chunk, error: GraphError) -> list[Chunk]:

@@ -14,15 +14,15 @@ from rayft.graph.cypher.operators.writes.clause import WriteOperator
 from rayft.graph.cypher.operators.writes.generated_rows import GeneratedRows
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
-from rayft.graph.cypher.runtime.evaluation import ENTITY_NOT_FOUND, Compiled
-from rayft.graph.errors import CypherTypeError, GraphError
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.growth import copied_bytes
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
-__all__ = ["DeleteOperator", "as_one_step", "delete"]
+__all__ = ["DeleteOperator", "delete"]
 
 # The maximum number of entities in one delete operation of the write set. Every server needs memory
 # for one such operation at a time.
@@ -31,22 +31,12 @@ _STEP_ROWS = 65_536  # drawn: 1..16
 _JOINED_BYTES, _DELETED_BYTES = 24, 100
 
 
-def as_one_step(
-    clause: WriteOperator, execution: Execution, rows: Chunk, error: GraphError
-) -> list[Chunk]:
-    """If a row of a DELETE has read what an earlier one deleted, evaluate all rows first."""
-    if error.code != ENTITY_NOT_FOUND:
-        raise error
-    return [*clause.write_rows(execution, rows)]
-
-
 class DeleteOperator(WriteOperator):
     """Deletes the entities that the expressions return. Skips nulls and deleted entities."""
 
     __slots__ = ("detach", "expressions")
 
     gives_rows = False
-    second_chance = as_one_step
 
     def __init__(
         self,
@@ -58,7 +48,12 @@ class DeleteOperator(WriteOperator):
         super().__init__(input, generated)
         self.expressions = expressions
         self.detach = detach
-        self.has_second_chance = True
+
+    def write(self, execution: Execution, rows: Chunk) -> list[Chunk]:
+        """Evaluate the expressions for all rows before anything is deleted, as Neo4j does."""
+        if writer_of(execution).batch is not None:
+            return super().write(execution, rows)
+        return [*self.write_rows(execution, rows)]
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
         nodes: list[IntArray] = []

@@ -25,10 +25,8 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["CALL_ROW", "ProcedureWrites"]
+__all__ = ["ProcedureWrites"]
 
-# The column that numbers the rows whose arguments were evaluated together.
-CALL_ROW = "@call"
 # The maximum number of pending changes before a flush.
 _PENDING_MAX = 10_000  # drawn: 1..16
 _Key = tuple[Any, ...]
@@ -45,10 +43,8 @@ class ProcedureWrites:
         self._pending: dict[_Key, list[Any]] = {}
         self._phase = ""
         self._rows = 0
-        # For each kind of pending change: the watched logs, with the rows that have read it.
-        self._readers: dict[_Key, list[tuple[AccessLog, Mapping[int, int]]]] = {}
+        self._accesses: dict[_Key, list[Access]] = {}  # for each kind of pending change
         self.log = AccessLog(stored_root(self._writer.root))  # of the pending changes
-        self.row = 0  # the number of the running call in the column ``CALL_ROW``
 
     @property
     def root(self) -> Any:
@@ -125,8 +121,10 @@ class ProcedureWrites:
         self.flush()
         self._writer.apply(step)
 
-    def flush(self) -> None:
-        """Apply the pending writes to the root.
+    def flush(self, *, checks_unique: bool = False) -> None:
+        """Apply the pending writes to the root. After an error they are dropped.
+
+        Unique keys are checked when the clause ends, or with ``checks_unique`` at once.
 
         Raises:
             GraphError: a value cannot be stored, or a constraint forbids it.
@@ -141,7 +139,7 @@ class ProcedureWrites:
             _operation(step, key, list(zip(*pending[key], strict=True)))
         if self._phase == "merge":
             step.note_merged()
-        self._writer.apply_announced(step)
+        (self._writer.apply_if_unique if checks_unique else self._writer.apply)(step)
 
     def _add(self, phase: str, key: _Key, row: _Key) -> None:
         # The changes of one phase can be applied in any order.
@@ -150,15 +148,13 @@ class ProcedureWrites:
             self.flush()
             self._phase = phase
         if key not in self._pending:
-            self._pending[key], self._readers[key] = [], []
-            for access in _accesses(key):
+            self._pending[key] = []
+            self._accesses[key] = _accesses(key)
+            for access in self._accesses[key]:
                 self.log.append(access)
-                for log in self._writer.watched:
-                    if readers := log.last_readers(access, CALL_ROW):
-                        self._readers[key].append((log, readers))
-        for log, readers in self._readers[key]:
-            if readers.get(row[0], 0) > self.row:
-                log.refuse()
+        for watch in self._writer.watches:  # the next row must know of it before the flush
+            for access in self._accesses[key]:
+                watch.note_change(access, row[0])
         self._pending[key].append(row)
         self._rows += 1
 

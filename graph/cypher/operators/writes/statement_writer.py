@@ -34,6 +34,7 @@ from rayft.graph.errors import (
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
 from rayft.graph.storage.reading.accesses import AccessLog, Entities, accesses_of
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.reading.watches import Watch
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import (
@@ -71,6 +72,8 @@ class StatementWriter:
     ) -> None:
         self._budget = execution.budget
         self._new_ids = stored_root(root).next_node_id, stored_root(root).next_relationship_id
+        # The rows of a CALL IN TRANSACTIONS were read before its earlier batches ran.
+        self._has_older_rows = bool(execution.argument.columns)
         self.root = root
         self.allocator = allocator
         self.is_optimized = is_optimized
@@ -83,7 +86,8 @@ class StatementWriter:
         # The log of the running batch, and the columns that number the rows of its clauses.
         self.batch: AccessLog | None = None
         self.row_columns: list[str] = []
-        self.watched: list[AccessLog] = []
+        self.watches: list[Watch] = []  # each is told of every write
+        self.kept: dict[Hashable, Any] = {}  # the ``KeptResults`` of the clause's subqueries
         # Which batches were tried. A replay starts with those of the first run.
         self.choices: list[bool] = []
         self._chosen = 0
@@ -96,9 +100,12 @@ class StatementWriter:
         return stored_root(self.root) is not self.root
 
     @property
-    def has_deleted(self) -> bool:
-        """Whether the statement has deleted anything so far."""
-        return bool(self.counters.nodes_deleted or self.counters.relationships_deleted)
+    def may_meet_deleted(self) -> bool:
+        """Whether the rows may hold an entity that no longer exists."""
+        counters = self.counters
+        return self._has_older_rows or bool(
+            counters.nodes_deleted or counters.relationships_deleted
+        )
 
     def new_step(self) -> WriteSet:
         """Create an empty write set, which accepts nested properties if the database does."""
@@ -122,10 +129,10 @@ class StatementWriter:
         self._record(step, None, merge)
         self._apply(step, counters)
 
-    def apply_announced(self, step: WriteSet) -> None:
-        """Apply a procedure's writes, which it has checked against ``watched`` itself."""
-        assert self.batch is None, "a procedure takes its rows in turn"
-        self._apply(step, None)
+    def apply_if_unique(self, step: WriteSet) -> None:
+        """Like ``apply``, but a duplicate of a unique key raises at once, and changes nothing."""
+        self._record(step, None)
+        self._apply(step, None, may_duplicate=False)
 
     def update(self, step: WriteSet, entities: Entities | None) -> None:
         """Apply what SET writes to ``entities``. Stored values may be counted without a write."""
@@ -138,26 +145,37 @@ class StatementWriter:
         self.counters.properties_set += left_out
 
     @contextmanager
-    def watching(self, log: AccessLog) -> Iterator[None]:
+    def watching(self, log: AccessLog) -> Iterator[Watch]:
         """Refuse ``log`` at the block's first write that conflicts with one of its reads."""
-        self.watched += [] if log.is_empty else [log]
+        watch = Watch(log)
+        self.watches += [] if log.is_empty else [watch]
+        try:
+            yield watch
+        finally:
+            self.watches = [other for other in self.watches if other is not watch]
+
+    @contextmanager
+    def keeping_results(self) -> Iterator[None]:
+        """Run an outermost clause, whose subqueries may keep their results until it ends."""
+        outer = self.kept, self.watches
+        self.kept = {}
+        self.watches = [*self.watches]
         try:
             yield
         finally:
-            self.watched = [other for other in self.watched if other is not log]
+            self.kept, self.watches = outer
 
     def _record(self, step: WriteSet, entities: Entities | None, merge: Hashable = None) -> None:
         """Enter a step into the log of the batch. That may raise ``OutOfOrderError``."""
         if step.projections or step.triggers or step.has_schema:
             self.calls.announce()  # a savepoint does not cover these
-        if (log := self.batch) is None and not self.watched:
+        if (log := self.batch) is None and not self.watches:
             return
         for access in accesses_of(step, entities, self._rewrites, merge):
             if log is not None:
                 log.add(access)
-            for other in self.watched:
-                if not other.is_refused and other.conflicts_with(access):
-                    other.refuse()
+            for watch in self.watches:
+                watch.note_write(access)
 
     def _rewrites(self, step: SetNodeProperty | SetRelationshipProperty) -> bool:
         """Whether a step stores only the values that its batch has searched by."""
@@ -168,7 +186,7 @@ class StatementWriter:
             return False
         return bool(are_identical(read(step.ids, step.key), step.values).all())
 
-    def _apply(self, step: WriteSet, counters: Counters | None) -> None:
+    def _apply(self, step: WriteSet, counters: Counters | None, may_duplicate: bool = True) -> None:
         if step.empty:
             return
         self._budget.before_rows(step.rows)
@@ -176,7 +194,7 @@ class StatementWriter:
         self._budget.admit(growth_bytes(stored_root(self.root), step))
         self.applied += 1
         try:
-            counted = self._applied(step)
+            counted = self._applied(step) if may_duplicate else self.root.apply(step, partial=True)
         except ConflictError as error:
             if error.entity is None:
                 raise

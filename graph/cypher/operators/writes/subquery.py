@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import cast
 
 from rayft.graph.cypher.operators.apply import sorted_by
 from rayft.graph.cypher.operators.base import (
@@ -14,10 +15,10 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.subquery import ApplyShape, applied
 from rayft.graph.cypher.operators.writes.clause import WriteOperator
-from rayft.graph.cypher.operators.writes.delete import DeleteOperator, as_one_step
 from rayft.graph.cypher.operators.writes.generated_rows import GeneratedRows
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import ENTITY_NOT_FOUND
 from rayft.graph.errors import GraphError
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
@@ -25,7 +26,10 @@ __all__ = ["WritingApplyOperator"]
 
 
 class WritingApplyOperator(WriteOperator):
-    """Runs an inner plan that writes. ``is_clause`` says that this plan is one clause."""
+    """Runs an inner plan that writes. ``is_clause`` says that this plan is one clause.
+
+    ``is_deletion`` says that the plan is one DELETE, with the steps that compute its expressions.
+    """
 
     __slots__ = ("gives_rows", "inner", "is_clause", "plain", "shape")
 
@@ -36,22 +40,30 @@ class WritingApplyOperator(WriteOperator):
         inner: Operator,
         shape: ApplyShape,
         is_clause: bool,
+        is_deletion: bool,
     ) -> None:
         super().__init__(input, generated)
         self.inner = inner
         self.shape = shape
         self.is_clause = is_clause
         self.gives_rows = not shape.unit
-        # A subquery that consists of one write means the same as that write.
+        if is_clause and isinstance(inner, WriteOperator):
+            self.ends_clause = inner.ends_clause
+        # A subquery that consists of one write gets the second chance of that write.
         self.plain: WriteOperator | None = None
-        self.has_second_chance = is_clause and isinstance(inner, DeleteOperator)
-        if isinstance(inner, WriteOperator) and isinstance(inner.input, ArgumentOperator):
-            self.plain, self.has_second_chance = inner, shape.unit and inner.has_second_chance
+        self.has_second_chance = shape.unit and is_deletion
+        is_plain = isinstance(inner, WriteOperator) and isinstance(inner.input, ArgumentOperator)
+        if is_plain and not is_deletion:
+            self.plain = cast(WriteOperator, inner)
+            self.has_second_chance = shape.unit and self.plain.has_second_chance
 
     def second_chance(self, execution: Execution, rows: Chunk, error: GraphError) -> list[Chunk]:
-        if self.plain is None:
-            return as_one_step(self, execution, rows, error)
-        return self.plain.second_chance(execution, rows, error)
+        """If a row of a deletion has read what an earlier one deleted, evaluate all rows first."""
+        if self.plain is not None:
+            return self.plain.second_chance(execution, rows, error)
+        if error.code != ENTITY_NOT_FOUND:
+            raise error
+        return [*self.write_rows(execution, rows)]
 
     def rows_max(self, execution: Execution) -> int | None:
         """A subquery holds the rows of all its clauses, so it takes one chunk at a time."""

@@ -25,7 +25,7 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
     stored,
     writer_of,
 )
-from rayft.graph.cypher.operators.writes.waves import values_in_waves
+from rayft.graph.cypher.operators.writes.waves import named_values_in_waves, values_in_waves
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError, GraphError
 from rayft.graph.storage.reading.accesses import Access, Action, OutOfOrderError
@@ -58,6 +58,8 @@ class UpdateGroup:
     steps: tuple[UpdateStep, ...]
     # The subject's variable, if the items assign its properties from their old values.
     accumulates: str | None = None
+    # For a lone ``n[key] = value`` that reads ``n[key]``: the value, with ``OLD_VALUE`` for that.
+    from_old_value: Compiled | None = None
 
 
 class UpdateOperator(WriteOperator):
@@ -68,10 +70,15 @@ class UpdateOperator(WriteOperator):
     gives_rows = False
 
     def __init__(
-        self, input: Operator, generated: GeneratedRows, groups: tuple[UpdateGroup, ...]
+        self,
+        input: Operator,
+        generated: GeneratedRows,
+        groups: tuple[UpdateGroup, ...],
+        ends_clause: bool,
     ) -> None:
         super().__init__(input, generated)
         self.groups = groups
+        self.ends_clause = ends_clause
         self.has_second_chance = groups[0].steps[0].action == "replace"
 
     def write_rows(self, execution: Execution, rows: Chunk) -> Iterable[Chunk]:
@@ -119,6 +126,11 @@ _SUBJECTS = {NodeRef, RelationshipRef, type(None)}
 
 def _in_waves(group: UpdateGroup, execution: Execution, rows: Chunk) -> Iterable[UpdateStep]:
     """Return the steps of a batch, with their values computed in waves if that is needed."""
+    if group.from_old_value is not None:
+        first, *labellings = group.steps
+        subject = group.subject.evaluate(rows, execution.context)
+        new = named_values_in_waves(execution, rows, subject, first.names[0], group.from_old_value)
+        return group.steps if new is None else [replace(first, value=new), *labellings]
     values = {step.key: step.value for step in group.steps if isinstance(step.value, Compiled)}
     found = group.accumulates and values_in_waves(execution, rows, group.accumulates, values)
     if not found:
@@ -200,7 +212,7 @@ def _without_deleted(
     kind: Kind, ids: IntArray, chunk: Chunk, execution: Execution
 ) -> tuple[IntArray, Chunk]:
     """Drop the rows of entities that the statement has deleted. Neo4j ignores such writes, too."""
-    if writer_of(execution).has_deleted:
+    if writer_of(execution).may_meet_deleted:
         root = writer_of(execution).root
         alive = root.nodes_alive(ids) if kind is Kind.NODE else root.relationships_alive(ids)
         if len(rows := np.flatnonzero(alive)) < len(ids):

@@ -18,12 +18,15 @@ import numpy as np
 from rayft.graph.cypher.operators.base import Execution, arange
 from rayft.graph.cypher.operators.writes.statement_writer import stored, writer_of
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, EntityPart
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct, is_ascending
 from rayft.graph.storage.write_set import checked_columns
-from rayft.graph.values.references import concat_values
+from rayft.graph.values.references import boxed, concat_values, tighten
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
-__all__ = ["values_in_waves"]
+__all__ = ["OLD_VALUE", "named_values_in_waves", "values_in_waves"]
+
+# The column that stands for ``n[key]`` in the value of ``SET n[key] = ...``.
+OLD_VALUE = "@old"
 
 # With fewer rows in the average wave, generated code is faster.
 _WAVE_ROWS_MIN = 8  # drawn: 1..2
@@ -49,9 +52,12 @@ def values_in_waves(
     own_read = context.own_read
     if own_read is None or subject.kind not in (Kind.NODE, Kind.RELATIONSHIP):
         return None
-    if subject.null_mask().any() or writer.has_deleted or not (waves := _waves(subject.data)):
+    if subject.null_mask().any() or not (waves := _waves(subject.data)):
         return None
     root, ids = writer.root, subject.data[waves[0]]
+    alive = root.nodes_alive if subject.kind is Kind.NODE else root.relationships_alive
+    if writer.may_meet_deleted and not alive(ids).all():
+        return None
     read = root.node_property if subject.kind is Kind.NODE else root.relationship_property
     last: Any = _LastWave(ids, {key: read(ids, key) for key in values})
     from_last = replace(context, root=last, check_deleted=False)
@@ -70,6 +76,37 @@ def values_in_waves(
     order = np.empty(rows.length, np.int64)
     order[np.concatenate(waves)] = arange(rows.length)
     return {key: concat_values([each[key] for each in results]).take(order) for key in values}
+
+
+def named_values_in_waves(
+    execution: Execution, rows: Chunk, subject: Vector, name: Compiled, value: Compiled
+) -> Vector | None:
+    """Like ``values_in_waves`` for ``SET n[name] = value``. Each key of an entity has its waves."""
+    context, root = execution.context, writer_of(execution).root
+    if subject.kind not in (Kind.NODE, Kind.RELATIONSHIP) or subject.null_mask().any():
+        return None
+    alive = root.nodes_alive if subject.kind is Kind.NODE else root.relationships_alive
+    keys = boxed(name.evaluate(rows, context))
+    if {*map(type, keys)} != {str} or not alive(subject.data).all():
+        return None
+    numbers = {key: number for number, key in enumerate(dict.fromkeys(keys))}
+    cells = subject.data * len(numbers) + np.fromiter(map(numbers.__getitem__, keys), np.int64)
+    waves = _waves(cells) or [cells.argsort()]
+    last_cells = cells[waves[0]]
+    if not is_ascending(last_cells):  # there are too many waves
+        return None
+    reader = root.node_reader if subject.kind is Kind.NODE else root.relationship_reader
+    readers = [*map(reader, numbers)]
+    places = (divmod(cell, len(numbers)) for cell in last_cells.tolist())
+    results = [tighten([readers[number](id) for id, number in places])]
+    for wave in waves:
+        execution.budget.check()
+        old = results[-1].take(last_cells.searchsorted(cells[wave]))
+        new = value.evaluate(rows.take(wave, len(wave)).with_columns({OLD_VALUE: old}), context)
+        allows_nested = execution.budget.nested_properties
+        results += checked_columns({OLD_VALUE: stored(new)}, len(wave), allows_nested).values()
+        last_cells = cells[wave]
+    return concat_values(results[1:]).take(np.concatenate(waves).argsort())
 
 
 def _waves(ids: IntArray) -> list[IntArray]:

@@ -77,7 +77,7 @@ _CASES = {
     "paths that read each other": (
         "UNWIND [1, 2] AS x CREATE (a:M {x: x}), (:N {id: 10 + a.x, w: COUNT { (:M) }})",
         _OF_NODES.format("w"),
-        [None, None, None, 1, 2],
+        [None, None, None, 0, 0],
     ),
     "arguments of a procedure": (
         "MATCH (n:N {id: 1}) UNWIND [1, 2, 3] AS x "
@@ -88,7 +88,7 @@ _CASES = {
     "a deletion by degree": (
         "MATCH (n:N) WITH n ORDER BY n.id DETACH DELETE CASE WHEN COUNT { (n)--() } = 1 THEN n END",
         _OF_NODES.format("id"),
-        [3],
+        [2],
     ),
     "a deletion that reads what it has deleted": (
         "MATCH (n:N), (:N) DETACH DELETE CASE WHEN n.id < 3 THEN n END",
@@ -103,6 +103,12 @@ _CASES = {
     "the same in a subquery": (
         "MATCH (n:N), (:N) WITH collect(n) AS all "
         "FOREACH (n IN all | DETACH DELETE CASE WHEN n.id < 3 THEN n END)",
+        _OF_NODES.format("id"),
+        [3],
+    ),
+    "the same with a pattern in a subquery": (
+        "MATCH (n:N), (:N) "
+        "CALL (n) { DETACH DELETE CASE WHEN n.id < 3 + COUNT { (n)-[:S]-(:N) } THEN n END }",
         _OF_NODES.format("id"),
         [3],
     ),
@@ -241,7 +247,7 @@ def test_a_job_that_always_conflicts_tries_few_batches():
     with patch.object(batches, "savepoint", wraps=batches.savepoint) as tried:
         for _ in range(30):
             graph.run(f"{_DEPENDENT} WITH n DELETE n")
-    assert 30 < tried.call_count < 36  # each DELETE is a batch
+    assert 0 < tried.call_count < 6
 
 
 def test_a_replay_tries_the_same_batches_and_so_takes_the_same_ids():

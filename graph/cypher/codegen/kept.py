@@ -1,0 +1,123 @@
+"""Lets the rows of a piece share the results of a subquery (``writes/kept_subqueries.py``).
+
+Those results are computed on the graph below the piece's overlay. So their watch is told of the
+overlay's changes, before a row takes one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from contextlib import ExitStack, contextmanager
+from dataclasses import replace
+from typing import Any, NamedTuple, cast
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.codegen.chunks import chunk_of
+from rayft.graph.cypher.codegen.generator import (
+    ENTITIES,
+    Enclosing,
+    Generator,
+    Producer,
+    Row,
+    Value,
+)
+from rayft.graph.cypher.codegen.run import FunctionRun
+from rayft.graph.cypher.codegen.source import tuple_of
+from rayft.graph.cypher.compiler import compile_with_columns
+from rayft.graph.cypher.operators.base import Execution, Operator
+from rayft.graph.cypher.operators.writes import kept_subqueries
+from rayft.graph.cypher.operators.writes.kept_subqueries import exact_key, kept_results
+from rayft.graph.storage.overlay import Overlay
+from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.vector import Kind
+
+__all__ = ["kept_subquery"]
+
+# The cost of telling a watch of one change, in steps.
+_CHANGE_STEPS = 4  # drawn: 0..1
+
+_Rows = list[tuple[Any, ...]]
+
+
+class _Subquery(NamedTuple):
+    operator: Operator
+    kinds: dict[str, Kind | None]  # of the columns that it reads
+    names: tuple[str, ...]  # of the columns that it adds
+
+
+@contextmanager
+def kept_subquery(plain: Producer, g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
+    """Generate a subquery whose ``plain`` code runs only for the rows without a kept result."""
+    alone = replace(plan, input=p.Argument())
+    names = tuple(sorted(bound_by(plan)))
+    with g.rows(plan.input, enclosing) as row, ExitStack() as loops:
+        given = {name: row[name] for name in sorted(read_for(plan, names)) if name in row}
+        kinds = {name: v.kind if v.kind in ENTITIES else None for name, v in given.items()}
+        operator, _ = compile_with_columns(alone, g.procedures, g.functions, kinds)
+        lookup = g.initial(g.call(_Lookup, "run", g.constant(_Subquery(operator, kinds, names))))
+        rows = g.assign(f"{lookup}.rows({tuple_of(map(g.boxed, given.values()))}, {g.used_steps})")
+        with g.where(f"{rows} is None"):
+            g.line(f"{rows} = []")
+            with plain(g, alone, Enclosing(row)) as inner:
+                g.line(f"{rows}.append({tuple_of(g.boxed(inner[name]) for name in names)})")
+            g.line(f"{lookup}.note_run({g.used_steps})")
+        added = {name: replace(inner[name], code=g.local()) for name in names}
+        targets = tuple_of(value.code for value in added.values())
+        if isinstance(plan, p.RollUp | p.CountStore):
+            g.line(f"{targets} = {rows}[0]")
+        else:
+            loops.enter_context(g.loop(targets, rows, enclosing.stops))
+        ids = {n: g.entity(Value(v.code), v.kind) for n, v in added.items() if v.kind in ENTITIES}
+        yield row | added | ids
+
+
+class _Lookup:
+    """Finds the kept results of one subquery for the rows of one piece."""
+
+    def __init__(self, run: FunctionRun, subquery: _Subquery) -> None:
+        self._execution = cast(Execution, run.execution)
+        self._overlay = cast(Overlay, run.graph)
+        self._subquery = subquery
+        self._kept = kept_results(subquery.operator, self._execution)
+        self._told_changes = 0
+        self._key: Hashable = None
+        self._counted_steps = 0
+
+    def rows(self, arguments: tuple[Any, ...], used_steps: int) -> _Rows | None:
+        """The kept rows. After None, the caller runs the subquery, and calls ``note_run``."""
+        self._key = key = exact_key(arguments)
+        if (kept := self._kept) is None or key is None:
+            return None
+        rows = self._current(kept)
+        more_steps = _CHANGE_STEPS * len(self._overlay.write_set.steps)
+        if rows is None and kept.is_worth_keeping(key, more_steps) and self._are_stored(arguments):
+            operator, kinds, names = self._subquery
+            pairs = zip(arguments, kinds.values(), strict=True)
+            row = tuple(v if v is None or kind is None else v.id for v, kind in pairs)
+            kept.compute(key, self._execution, operator, chunk_of(kinds, [row]), names)
+            self._told_changes = 0
+            rows = self._current(kept)
+        if rows is None:  # this much stays counted if the run makes the piece fall back
+            kept.spend(key, kept_subqueries.OPERATOR_STEPS)
+            self._counted_steps = used_steps + kept_subqueries.OPERATOR_STEPS
+        return rows
+
+    def note_run(self, used_steps: int) -> None:
+        if self._kept is not None and self._key is not None:
+            self._kept.spend(self._key, used_steps - self._counted_steps)
+
+    def _current(self, kept: kept_subqueries.KeptResults) -> _Rows | None:
+        if kept.watch is None:
+            return None
+        changes = self._overlay.write_set.steps
+        kept.watch.note_changes(changes[self._told_changes :])
+        self._told_changes = len(changes)
+        result = kept.get(self._key, self._execution)
+        return None if result is None else result[1]
+
+    def _are_stored(self, arguments: tuple[Any, ...]) -> bool:
+        """Whether the graph below the overlay has the entities among the arguments."""
+        base = self._overlay.base
+        tests = {NodeRef: base.has_node, RelationshipRef: base.has_relationship}
+        return all(tests[type(value)](value.id) for value in arguments if type(value) in tests)

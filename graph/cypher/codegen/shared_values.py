@@ -1,0 +1,37 @@
+"""Lets the consecutive rows of a piece share the work on a list that they all hold."""
+
+from __future__ import annotations
+
+from operator import is_
+from typing import Any
+
+from rayft.graph.values.references import has_references
+
+__all__ = ["LastResult"]
+
+
+class LastResult:
+    """The ``value`` of an expression for the very objects that were its last operands."""
+
+    __slots__ = ("_is_fixed", "_operands", "value")
+
+    def __init__(self) -> None:
+        self._operands: tuple[Any, ...] = (object(),)
+        self._is_fixed: bool | None = None
+        self.value: Any = None
+
+    def repeats(self, *operands: Any) -> bool:
+        """Whether these were the last operands. If not, they replace those, without a value."""
+        if all(map(is_, operands, self._operands)):
+            return True
+        self._operands = operands
+        self._is_fixed = self.value = None
+        return False
+
+    def holds_for(self, *operands: Any) -> bool:
+        """Like ``repeats``, but false for operands with entities, which a write may change."""
+        if not self.repeats(*operands):
+            return False
+        if self._is_fixed is None:
+            self._is_fixed = not has_references(operands)
+        return self._is_fixed

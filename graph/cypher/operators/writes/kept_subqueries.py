@@ -1,0 +1,176 @@
+"""Keeps the result of a subquery while a write runs row by row, until a row changes what it read.
+
+A subquery first runs for each row. When the runs for the same arguments have cost as much as one
+run of its operators, these compute it under a ``Watch``, and later rows take that result. If the
+rows keep changing its input, such attempts become ever rarer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator, Sequence
+from copy import copy
+from dataclasses import replace
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.authorization.restricted.view import stored_root
+from rayft.graph.cypher.operators.base import (
+    ArgumentOperator,
+    Execution,
+    Operator,
+    concat_chunks,
+    pick,
+    slices,
+)
+from rayft.graph.cypher.operators.writes.batches import recorded
+from rayft.graph.cypher.operators.writes.statement_writer import writer_of
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.reading.accesses import AccessLog, OutOfOrderError
+from rayft.graph.storage.reading.watches import Watch
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
+from rayft.graph.values.vector import Chunk, Kind, Vector
+
+__all__ = ["OPERATOR_STEPS", "KeptResults", "KeptSubqueryOperator", "exact_key", "kept_results"]
+
+# The cost of one run of a subquery's operators, in steps of generated code.
+OPERATOR_STEPS = 256  # drawn: 1..16
+# A result that fewer rows have taken was not worth keeping. The next one must cost so much more.
+_BACKOFF = 4
+# The limits for one subquery: its distinct arguments, and its share of the remaining memory.
+_KEYS_MAX = 4_096  # drawn: 1..4
+_MEMORY_SHARE = 16
+# The memory of a kept row, as Python objects.
+_ROW_BYTES = 100
+_EXACT = frozenset((type(None), bool, int, str, NodeRef, RelationshipRef))
+
+_Result = tuple[Chunk, list[tuple[Any, ...]]]  # the same rows, for operators and generated code
+
+
+def exact_key(values: Sequence[Any]) -> Hashable:
+    """A key that is equal only for the same arguments; None for lists, maps and the like."""
+    types = tuple(map(type, values))
+    if float in types:
+        return exact_key([*map(repr, types), *(v.hex() if type(v) is float else v for v in values)])
+    return (*values, types) if _EXACT.issuperset(types) else None
+
+
+class KeptResults:
+    """The results of one subquery during one clause, by the keys of its arguments."""
+
+    def __init__(self) -> None:
+        self.watch: Watch | None = None
+        self._results: dict[Hashable, _Result] = {}
+        self._spent_steps: dict[Hashable, int] = {}
+        self._steps_min = OPERATOR_STEPS
+        self._uses = 0
+        self._size_bytes = 0
+
+    def get(self, key: Hashable, execution: Execution) -> _Result | None:
+        if self.watch is not None and self.watch.log.is_refused:
+            writer_of(execution).watches.remove(self.watch)
+            has_paid = self._uses > _BACKOFF * len(self._results)
+            self._steps_min = OPERATOR_STEPS if has_paid else self._steps_min * _BACKOFF
+            self.watch = None
+            self._results.clear()
+            self._spent_steps.clear()
+            self._uses = self._size_bytes = 0
+        result = self._results.get(key)
+        self._uses += result is not None
+        return result
+
+    def spend(self, key: Hashable, steps: int) -> None:
+        """Count the work of a run whose result is not kept."""
+        if len(self._spent_steps) > _KEYS_MAX:
+            self._spent_steps.clear()
+        self._spent_steps[key] = self._spent_steps.get(key, 0) + steps
+
+    def is_worth_keeping(self, key: Hashable, more_steps: int = 0) -> bool:
+        is_costly = self._spent_steps.get(key, 0) >= self._steps_min + more_steps
+        return is_costly and key is not None and len(self._results) < _KEYS_MAX
+
+    def compute(
+        self, key: Hashable, execution: Execution, step: Operator, row: Chunk, names: Sequence[str]
+    ) -> None:
+        """Keep the columns ``names`` of ``step`` for ``row``. An error is left to the plain run."""
+        writer, budget = writer_of(execution), execution.budget
+        if self.watch is None:
+            self.watch = Watch(AccessLog(stored_root(writer.root)))
+            writer.watches.append(self.watch)
+        alone = Execution(execution.context, budget, row, execution.chunk_rows, writer)
+        release = budget.savepoint()
+        with recorded(execution, self.watch.log) as log:
+            try:
+                self._results[key] = self._result(step, alone, names)
+            except CorruptionError:
+                raise
+            except (GraphError, OutOfOrderError, OverflowError):
+                log.refuse()
+        release()
+        self.watch.note_new_reads()
+
+    def _result(self, step: Operator, execution: Execution, names: Sequence[str]) -> _Result:
+        bytes_max = execution.budget.left_bytes // _MEMORY_SHARE
+        parts = []
+        for chunk in step.run(execution):
+            parts.append(Chunk({name: chunk.columns[name] for name in names}, chunk.length))
+            self._size_bytes += chunk_bytes(parts[-1]) + _ROW_BYTES * chunk.length
+            if self._size_bytes > bytes_max:
+                raise OutOfOrderError
+        whole = concat_chunks(parts) if parts else Chunk({}, 0)
+        values = {name: boxed(vector) for name, vector in whole.columns.items()}
+        # A lazy list would read the graph later, so only its elements are kept.
+        lists = {
+            n: Vector.objects(values[n]) for n in values if whole.columns[n].kind is Kind.OBJECT
+        }
+        rows = [*zip(*values.values(), strict=True)] if values else [()] * whole.length
+        return whole.with_columns(lists), rows
+
+
+def kept_results(subquery: Hashable, execution: Execution) -> KeptResults | None:
+    """A subquery's results in the running clause. A batch has none: its log needs each read."""
+    writer = execution.writer
+    if writer is None or not writer.is_optimized or writer.calls.batch is not None:
+        return None
+    if subquery not in writer.kept:
+        writer.kept[subquery] = KeptResults()
+    kept: KeptResults = writer.kept[subquery]
+    return kept
+
+
+class KeptSubqueryOperator(Operator):
+    """Runs ``plain``, a subquery within a write, which reads ``keys`` and adds ``names``."""
+
+    __slots__ = ("alone", "keys", "names", "plain")
+
+    def __init__(self, plain: Any, keys: tuple[str, ...], names: tuple[str, ...]) -> None:
+        self.plain = plain
+        self.keys = keys
+        self.names = names
+        self.alone = copy(plain)  # takes its rows as its argument
+        self.alone.input = ArgumentOperator()
+        self.alone.input.number = -1
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        kept = kept_results(self, execution) if execution.argument.length == 1 else None
+        if kept is None:
+            yield from self.plain.run(execution)
+            return
+        for chunk in self.plain.input.stream(execution):
+            added = self._added(kept, execution, chunk) if chunk.length == 1 else None
+            if added is None:
+                yield from self.alone.run(replace(execution, argument=chunk))
+            elif added.length:
+                joined = pick(chunk, np.zeros(added.length, np.int64), dict(added.columns))
+                yield from slices(joined, execution.chunk_rows)
+
+    def _added(self, kept: KeptResults, execution: Execution, row: Chunk) -> Chunk | None:
+        key = exact_key([boxed(row.columns[name])[0] for name in self.keys if name in row.columns])
+        if (result := kept.get(key, execution)) is None and kept.is_worth_keeping(key):
+            kept.compute(key, execution, self.alone, row, self.names)
+            result = kept.get(key, execution)
+        if result is None:
+            kept.spend(key, OPERATOR_STEPS)
+            return None
+        return result[0]
