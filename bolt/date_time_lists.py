@@ -17,7 +17,7 @@ from rayft.bolt.hydration import graph_hook, packer_for
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import skip, unpack
 from rayft.bolt.versions import Dialect
-from rayft.graph.values.temporal.values import NANOS_PER_SECOND, zone_name
+from rayft.graph.values.temporal.values import NANOS_PER_SECOND, installed_zone, zone_name
 from rayft.graph.values.temporal.vector import OFFSET, TICKS, TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import epoch_seconds
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -61,7 +61,7 @@ def pack_date_times(vector: TemporalVector, dialect: Dialect) -> bytes | None:
         model = _LOCAL + _FIELDS
     elif vector.type is not TemporalType.ZONED_DATETIME or others or not dialect.utc:
         return None
-    elif name is None:
+    elif name is None or installed_zone(name) is None:
         model = _WITH_OFFSET + _FIELDS + _INT_32 + bytes(4)
         fields.append((_OFFSET, cells[:, OFFSET]))
     else:

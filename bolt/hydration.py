@@ -53,7 +53,13 @@ from rayft.bolt.versions import Dialect
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
 from rayft.graph.values.element_ids import database_of, node_element_id
 from rayft.graph.values.points import checked_coordinates
-from rayft.graph.values.temporal.values import date_time_of_instant, named_zone
+from rayft.graph.values.temporal.values import (
+    PinnedZone,
+    by_installed_rules,
+    date_time_of_instant,
+    installed_zone,
+    named_zone,
+)
 
 __all__ = ["graph_hook", "packer_for", "parameter_hook", "unreadable"]
 
@@ -205,6 +211,8 @@ def _local_seconds(value: DateTime) -> tuple[int, int]:
 
 
 def _zone_name(zone: tzinfo) -> str | None:
+    if isinstance(zone, PinnedZone) and installed_zone(zone.key) is None:
+        return None  # the gateway has the same rules, and could not decode the name
     name = getattr(zone, "zone", None) or getattr(zone, "key", None)
     return name if isinstance(name, str) else None
 
@@ -225,6 +233,7 @@ def _datetime_fields(value: DateTime) -> _Fields:
 
 
 def _datetime_fields_legacy(value: DateTime) -> _Fields:
+    value = by_installed_rules(value)  # the client derives the instant from the local time
     seconds, nanoseconds = _local_seconds(value)
     zone = value.tzinfo
     if zone is None:

@@ -42,6 +42,8 @@ from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
     UTC,
+    PinnedZone,
+    by_installed_rules,
     date_time_of_instant,
     epoch_nanos,
     fixed_zone,
@@ -263,6 +265,8 @@ def _bases(fields: Fields, name: str) -> tuple[Date, Time | None, native.tzinfo 
 def _date_time(context: Context, value: Any) -> DateTime:
     if isinstance(value, str):
         return temporal_parse.parse_date_time(value, UTC)
+    if isinstance(value, DateTime) and isinstance(value.tzinfo, PinnedZone):
+        return value
     if not isinstance(value, dict):
         local = _as_local(value, "datetime")
         zone = value.tzinfo if isinstance(value, DateTime) and value.tzinfo is not None else UTC
@@ -273,6 +277,7 @@ def _date_time(context: Context, value: Any) -> DateTime:
         return _from_epoch_fields(value)
     bases = frozenset({"date", "time", "datetime"})
     _check_fields("datetime", value, DATE_FIELDS, CLOCK_FIELDS, _ZONE_FIELD, bases)
+    value = {name: by_installed_rules(field) for name, field in value.items()}
     date, clock, old = _bases(value, "datetime")
     new = _zone_in(value)
     if clock is not None and old is not None and new is not None:

@@ -31,6 +31,7 @@ from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
     SINGULARS,
+    by_installed_rules,
     date_time_of_instant,
     epoch_nanos,
     time_of_ticks,
@@ -122,6 +123,7 @@ class _Moment(NamedTuple):
 
 def _parts(value: Any, name: str) -> tuple[Date | None, int | None, native.tzinfo | None]:
     if isinstance(value, DateTime):
+        value = by_installed_rules(value)
         return value.date(), value.time().ticks, value.tzinfo
     if isinstance(value, Date):
         return value, None, None

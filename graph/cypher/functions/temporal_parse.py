@@ -22,9 +22,12 @@ from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import (
     UTC,
     fixed_zone,
+    is_former_offset,
     named_zone,
     offset_seconds,
+    pinned_zone,
     with_offset,
+    zone_name,
     zoned,
 )
 
@@ -216,6 +219,8 @@ def parse_date_time(text: str, default: native.tzinfo) -> DateTime:
 def _at_offset(value: DateTime, offset: native.tzinfo) -> DateTime:
     """Apply the explicit offset in a text such as ``...+01:00[Europe/Stockholm]``.
 
+    An offset that the zone has lately given up is accepted, because stored values may have it.
+
     Raises:
         CypherArgumentError: the zone does not have the offset at that local time.
     """
@@ -223,11 +228,14 @@ def _at_offset(value: DateTime, offset: native.tzinfo) -> DateTime:
     assert given is not None
     seconds = given.days * 86_400 + given.seconds
     value = with_offset(value, seconds)
-    if offset_seconds(value) != seconds:
+    if offset_seconds(value) == seconds:
+        return value
+    if not is_former_offset(value, seconds):
         raise InvalidOffsetError(
             "The time zone does not have this offset at this time.", diagnostics=gql.OUT_OF_RANGE
         )
-    return value
+    zone = pinned_zone(zone_name(value.tzinfo), seconds)
+    return DateTime.combine(value.date(), Time.from_ticks(value.time().ticks, zone))
 
 
 # Cached because ``Fraction`` arithmetic is slow, and the text is usually a constant.

@@ -27,7 +27,7 @@ from neo4j.time import Date, DateTime, Duration, Time
 from rayft._dataclasses import dataclass
 from rayft.graph.values import UUID, Node, Path, Relationship
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector, vector_type
-from rayft.graph.values.temporal.values import temporal_text
+from rayft.graph.values.temporal.values import restatable, temporal_text
 
 __all__ = [
     "CONTROLS",
@@ -170,7 +170,7 @@ def _literal(value: Any) -> str:
             return str(value)
         return f"({'0' if math.isnan(value) else '1' if value > 0 else '-1'}.0 / 0.0)"
     if isinstance(value, _TEMPORAL):
-        return f'{temporal_function(value)}("{temporal_text(value)}")'
+        return f'{temporal_function(value)}("{temporal_text(restatable(value))}")'
     if isinstance(value, (bytes, bytearray)):
         # Cypher has no literal for bytes, so use an APOC function that converts a string to bytes.
         text = literal(value.decode("latin-1"))

@@ -26,37 +26,27 @@ tag     value              contents
 17      map                u32 count; by ascending key, u32 length, UTF-8 and the value
 ======  =================  ===================================================================
 
-A zone is 0 (none), 1 and an i32 offset in seconds, or 2 (``zoneinfo``) or 3 (``pytz``) with u16
-length and name; ``pytz`` names are followed by an i32 offset, since ``pytz`` has an object for
-each offset of a zone, and 4 is a ``pytz`` fixed offset. So a value comes back with a zone of the
-class it went in with.
+``zone_codec.py`` has the bytes of a zone.
 """
 
 from __future__ import annotations
 
 import struct
 from array import array
-from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
 from itertools import pairwise
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import numpy as np
-import pytz  # type: ignore[import-untyped]
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph import gql
 from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
 from rayft.graph.limits import NESTED_LEVELS_MAX
+from rayft.graph.storage.base.zone_codec import read_zone, write_zone
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.nested.float_lists import MATRIX_WIDTHS, FloatLists
-from rayft.graph.values.temporal.values import (
-    named_zone,
-    offset_seconds,
-    pytz_variant,
-)
 
 __all__ = [
     "decode_value",
@@ -67,8 +57,6 @@ __all__ = [
     "write_value",
 ]
 
-_U16 = struct.Struct("<H")
-_I32 = struct.Struct("<i")
 _U32 = struct.Struct("<I")
 _TAG_I64 = struct.Struct("<Bq")
 _TAG_F64 = struct.Struct("<Bd")
@@ -78,8 +66,6 @@ _TAG_DATE_TIME = struct.Struct("<Biq")
 _TAG_DURATION = struct.Struct("<Bqqqi")
 _TAG_POINT = struct.Struct("<BHB")
 _TAG_VECTOR = struct.Struct("<BBI")
-_ZONE_OFFSET = struct.Struct("<Bi")
-_ZONE_NAME = struct.Struct("<BH")
 
 (
     _NULL,
@@ -102,8 +88,6 @@ _ZONE_NAME = struct.Struct("<BH")
     _MAP,
 ) = range(18)
 
-_ZONE_NONE, _ZONE_FIXED, _ZONE_ZONEINFO, _ZONE_PYTZ, _ZONE_PYTZ_FIXED = range(5)
-_PYTZ_FIXED_TYPE = type(pytz.FixedOffset(1))
 _POINT_CLASSES: dict[int, tuple[type[Point], int]] = {
     7203: (CartesianPoint, 2),
     9157: (CartesianPoint, 3),
@@ -225,12 +209,12 @@ def _write_structure(out: bytearray, value: Any) -> None:
             write_value(out, value[key])
     elif isinstance(value, DateTime):
         out += _TAG_DATE_TIME.pack(_DATE_TIME, value.to_ordinal(), value.timetz().ticks)
-        _write_zone(out, value)
+        write_zone(out, value)
     elif isinstance(value, Date):
         out += _TAG_DATE.pack(_DATE, value.to_ordinal())
     elif isinstance(value, Time):
         out += _TAG_I64.pack(_TIME, value.ticks)
-        _write_zone(out, value)
+        write_zone(out, value)
     elif isinstance(value, Duration):
         parts = value.months, value.days, value.seconds, value.nanoseconds
         try:
@@ -254,27 +238,6 @@ def _write_structure(out: bytearray, value: Any) -> None:
             f"value of type {type(value).__name__}.",
             diagnostics=gql.UNSTORABLE_VALUE,
         )
-
-
-def _write_zone(out: bytearray, value: Any) -> None:
-    zone = value.tzinfo
-    if isinstance(zone, ZoneInfo) and zone.key:
-        _write_zone_name(out, _ZONE_ZONEINFO, zone.key)
-    elif zone is None or (seconds := offset_seconds(value)) is None:
-        out.append(_ZONE_NONE)
-    elif isinstance(zone, _PYTZ_FIXED_TYPE):
-        out += _ZONE_OFFSET.pack(_ZONE_PYTZ_FIXED, seconds)
-    elif isinstance(zone, pytz.tzinfo.BaseTzInfo) and zone.zone:
-        _write_zone_name(out, _ZONE_PYTZ, zone.zone)
-        out += _I32.pack(seconds)
-    else:
-        out += _ZONE_OFFSET.pack(_ZONE_FIXED, seconds)
-
-
-def _write_zone_name(out: bytearray, tag: int, name: str) -> None:
-    encoded = name.encode()
-    out += _ZONE_NAME.pack(tag, len(encoded))
-    out += encoded
 
 
 def read_value(data: bytes | memoryview, position: int, depth: int = 0) -> tuple[Any, int]:
@@ -353,11 +316,11 @@ def _read_structure(data: bytes | memoryview, position: int, tag: int) -> tuple[
         return _date_of(ordinal), position
     if tag == _TIME:
         ticks, position = _unpack("<q", data, position)
-        zone, position = _read_zone(data, position, 0, ticks)
+        zone, position = read_zone(data, position, 0, ticks)
         return Time.from_ticks(ticks, zone), position
     if tag == _DATE_TIME:
         ordinal, ticks = struct.unpack_from("<iq", data, position)
-        zone, position = _read_zone(data, position + 12, ordinal, ticks)
+        zone, position = read_zone(data, position + 12, ordinal, ticks)
         return DateTime.combine(_date_of(ordinal), Time.from_ticks(ticks, zone)), position
     if tag == _DURATION:
         months, days, seconds, nanoseconds = struct.unpack_from("<qqqi", data, position)
@@ -377,46 +340,3 @@ def _read_structure(data: bytes | memoryview, position: int, tag: int) -> tuple[
     if tag == _UUID:
         return UUID(bytes=bytes(data[position : position + 16])), position + 16
     raise CorruptionError(f"unknown tag {tag} of a property value; is it of a newer version?")
-
-
-def _read_zone(
-    data: bytes | memoryview, position: int, ordinal: int, ticks: int
-) -> tuple[tzinfo | None, int]:
-    tag = data[position]
-    position += 1
-    if tag == _ZONE_NONE:
-        return None, position
-    if tag in (_ZONE_FIXED, _ZONE_PYTZ_FIXED):
-        seconds, position = _unpack("<i", data, position)
-        if tag == _ZONE_PYTZ_FIXED:
-            return pytz.FixedOffset(seconds // 60), position
-        return (timezone(timedelta(seconds=seconds)) if seconds else UTC), position
-    if tag not in (_ZONE_ZONEINFO, _ZONE_PYTZ):
-        raise CorruptionError(f"unknown tag {tag} of a time zone")
-    (length,) = _U16.unpack_from(data, position)
-    raw = data[position + 2 : position + 2 + length]
-    position += 2 + length
-    if len(raw) != length:
-        raise CorruptionError("the name of a time zone extends beyond the end of its block")
-    name = str(raw, "ascii")
-    try:
-        if tag == _ZONE_ZONEINFO:
-            return named_zone(name), position
-        zone = pytz.timezone(name)
-    except (KeyError, ValueError, OSError, CypherArgumentError) as error:
-        raise CorruptionError(
-            f"this host does not know time zone {name!r}; update its time zone data"
-        ) from error
-    seconds, position = _unpack("<i", data, position)
-    return zone if zone is pytz.utc else _pytz_variant(zone, ordinal, ticks, seconds), position
-
-
-def _pytz_variant(zone: Any, ordinal: int, ticks: int, offset_seconds: int) -> tzinfo:
-    """Return the ``tzinfo`` instance that ``pytz`` uses for ``zone`` at the given UTC offset."""
-    try:
-        instant = datetime.fromordinal(max(ordinal, 1)) + timedelta(
-            seconds=ticks // 1_000_000_000 - offset_seconds
-        )
-        return pytz_variant(zone, instant, timedelta(seconds=offset_seconds))
-    except (OverflowError, ValueError):
-        return zone  # type: ignore[no-any-return]

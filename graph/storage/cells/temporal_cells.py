@@ -13,7 +13,6 @@ from bisect import bisect_right
 from datetime import timezone, tzinfo
 from operator import attrgetter
 from typing import Any
-from zoneinfo import ZoneInfo
 
 import numpy as np
 import numpy.typing as npt
@@ -22,13 +21,17 @@ from numpy.lib.stride_tricks import sliding_window_view
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value, read_value
+from rayft.graph.storage.base.zone_codec import NAME_ALONE, NAME_AND_OFFSET, UnknownZone
 from rayft.graph.storage.cells.heap import Heap, ObjectArray
 from rayft.graph.values.arrays import stable_order
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
     UNIX_EPOCH_ORDINAL,
+    installed_zone,
     offset_seconds,
+    pinned_zone,
+    zone_name,
 )
 from rayft.graph.values.temporal.vector import (
     DAY,
@@ -56,6 +59,7 @@ _VALUES_MIN = 32  # drawn: 1..16
 _VALUES_PER_PAGE_MIN = 8  # drawn: 1..4
 # The maximum size of an encoded value. It fits a date-time with the longest zone name.
 _RECORD_BYTES = 52
+_OFFSET_BYTES = 4  # the UTC offset, which follows the name of a zone
 _NULL = 0  # null is encoded as this single byte
 _CLOCK = ((TICKS, 8),)
 _DATE = ((DAY, 4),)
@@ -126,9 +130,12 @@ def _encoded(vector: TemporalVector) -> Bytes | None:
     if len(vector) < _VALUES_MIN:
         return None
     zone, *others = vector.zones
-    # These zones are encoded the same for every value. Other zones include each value's UTC offset.
-    is_constant = zone is None or isinstance(zone, timezone) or getattr(zone, "key", None)
-    if others or not is_constant or vector.type is TemporalType.DURATION:
+    names = set(map(zone_name, vector.zones))
+    is_named = len(names) == 1 and None not in names
+    is_constant = not others and (zone is None or isinstance(zone, timezone))
+    if not (is_named or is_constant) or vector.type is TemporalType.DURATION:
+        return None
+    if UnknownZone in map(type, vector.zones):
         return None
     if (nulls := vector.null_mask()).all() or not is_ordinary(vector):
         return None
@@ -138,6 +145,8 @@ def _encoded(vector: TemporalVector) -> Bytes | None:
         numbers = vector.cells[:, column] + UNIX_EPOCH_ORDINAL * (column == DAY)
         records[:, start : start + size] = numbers.astype(f"<i{size}")[:, None].view(np.uint8)
         start += size
+    if is_named:
+        records[:, -_OFFSET_BYTES:] = vector.cells[:, OFFSET].astype("<i4")[:, None].view(np.uint8)
     return records
 
 
@@ -165,6 +174,8 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
     present = raw.take(places) != _NULL
     records = sliding_window_view(raw, width)[np.where(present, places, first)]
     zone = records[:, 1 + sum([size for _, size in _FIELDS[type]]) :]
+    if zone.size and zone[0, 0] == NAME_AND_OFFSET:
+        zone = zone[:, :-_OFFSET_BYTES]
     if (zone != zone[0]).any():
         return None
     vector = _of_records(type, records, present)
@@ -205,22 +216,39 @@ def _zones(
     """
     encoded = records[:, start:]
     firsts: Any = [0]
-    if encoded.tobytes() != encoded[0].tobytes() * len(encoded):
-        texts = encoded.view(f"S{encoded.shape[1]}")[:, 0]
-        _, firsts, cells[:, ZONE] = np.unique(texts, return_index=True, return_inverse=True)
-    zones = []
-    for place, first in enumerate(firsts):
+    groups = np.zeros(len(records), np.int64)
+    if not _are_equal(encoded):
+        if _are_equal(encoded[:, :-_OFFSET_BYTES]) and encoded.shape[1] > _OFFSET_BYTES:
+            keys = encoded[:, -_OFFSET_BYTES:].view("<i4")[:, 0]  # numbers are sorted faster
+        else:
+            keys = encoded.view(f"S{encoded.shape[1]}")[:, 0]
+        _, firsts, groups = np.unique(keys, return_index=True, return_inverse=True)
+    zones: dict[tzinfo | None, int] = {}
+    for group, first in enumerate(firsts):
         record = records[first].tobytes()
         value, end = read_value(record, 0)
-        if temporal_type(value) is not type or encode_value(value) != record[:end]:
+        has_offset = record[start] != NAME_ALONE
+        if temporal_type(value) is not type or (has_offset and encode_value(value) != record[:end]):
             return None
-        rows = cells[:, ZONE] == place if len(firsts) > 1 else slice(None)
-        if isinstance(value.tzinfo, ZoneInfo) and type is TemporalType.ZONED_DATETIME:
-            cells[rows, OFFSET] = local_offsets(value.tzinfo, cells[rows, DAY], cells[rows, TICKS])
-        else:
-            cells[rows, OFFSET] = offset_seconds(value) or 0
-        zones.append(value.tzinfo)
+        rows = np.flatnonzero(groups == group) if len(firsts) > 1 else slice(None)
+        seconds = offset_seconds(value) or 0
+        name = zone_name(value.tzinfo) if type is TemporalType.ZONED_DATETIME else None
+        rules = installed_zone(name) if name and name != "UTC" else None
+        cells[rows, OFFSET] = seconds
+        cells[rows, ZONE] = zones.setdefault(rules or value.tzinfo, len(zones))
+        if rules is None:
+            continue
+        by_rules = local_offsets(rules, cells[rows, DAY], cells[rows, TICKS])
+        if not has_offset:
+            cells[rows, OFFSET] = by_rules
+        elif (by_rules != seconds).any():
+            pinned = zones.setdefault(pinned_zone(name, seconds), len(zones))
+            cells[rows, ZONE] = np.where(by_rules == seconds, zones[rules], pinned)
     return tuple(zones)
+
+
+def _are_equal(rows: Bytes) -> bool:
+    return bool(rows.tobytes() == rows[0].tobytes() * len(rows))
 
 
 def _records(heap: Heap, numbers: IntArray) -> Bytes | None:

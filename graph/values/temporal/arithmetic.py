@@ -23,6 +23,7 @@ from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
+    by_installed_rules,
     date_time_of_instant,
     epoch_nanos,
     offset_seconds,
@@ -130,6 +131,7 @@ def plus(value: Any, duration: Duration) -> Any:
         )
     if isinstance(value, DateTime):
         if duration.months or duration.days:
+            value = by_installed_rules(value)
             date = _plus_days(value.date(), duration, 0)
             value = with_offset(zoned(date, value.timetz()), offset_seconds(value))
         return date_time_of_instant(epoch_nanos(value) + nanos, value.tzinfo) if nanos else value

@@ -7,10 +7,11 @@ operators. Zones made here are ``datetime.timezone`` for offsets and ``zoneinfo.
 names; those of the driver (``pytz``) are understood too.
 
 When clocks go back, an hour occurs twice. With a ``ZoneInfo`` zone, such a local time means its
-first occurrence, since ``neo4j.time.DateTime`` has no ``fold``. The second occurrence uses a
-``pytz`` zone instead, which has a separate object for each offset. Such an object is wrong at other
-times of the year, and a local time that is skipped in spring does not exist. So always use
-:func:`zoned` to turn a new local time into a date-time.
+first occurrence, since ``neo4j.time.DateTime`` has no ``fold``. The second occurrence has a
+``PinnedZone`` instead, and so has a stored value whose offset the installed rules do not give. Like
+the zone objects of ``pytz``, it is wrong at other times of the year. And a local time that is
+skipped in spring does not exist. So always use :func:`zoned` to turn a new local time into a
+date-time.
 
 Sources: openCypher CIP2015-08-06 (date and time); ISO 8601; Neo4j's Cypher manual, "Temporal
 values".
@@ -41,6 +42,9 @@ __all__ = [
     "SINGULARS",
     "UTC",
     "Moment",
+    "PinnedZone",
+    "Zone",
+    "by_installed_rules",
     "component",
     "date_time_of",
     "date_time_of_instant",
@@ -48,11 +52,14 @@ __all__ = [
     "epoch_nanos",
     "field_name",
     "fixed_zone",
+    "installed_zone",
+    "is_former_offset",
     "local_nanos",
     "named_zone",
     "offset_seconds",
     "offset_text",
-    "pytz_variant",
+    "pinned_zone",
+    "restatable",
     "temporal_text",
     "time_key",
     "whole_zone",
@@ -65,7 +72,8 @@ NANOS_PER_SECOND = 1_000_000_000
 NANOS_PER_DAY = 86_400 * NANOS_PER_SECOND
 UNIX_EPOCH_ORDINAL = 719_163  # proleptic Gregorian ordinal of 1970-01-01
 _LIKE_MAX = 3_652_058  # ordinal of 9999-12-30
-_PYTZ_YEAR_MAX = 2037
+# The year of the oldest rules that a server may have: those of the lowest version of pytz.
+_OLDEST_RULES_YEAR = 2022
 OFFSET_SECONDS_MAX = 18 * 3600
 UTC: native.tzinfo = native.UTC
 _FIXED_ZONES = (native.timezone, type(pytz.FixedOffset(1)))
@@ -86,7 +94,7 @@ def fixed_zone(seconds: int) -> native.tzinfo:
 
 
 class Zone(ZoneInfo):
-    """A named time zone that is loaded from the data of ``pytz``, and so equal on every host.
+    """A named time zone that is loaded from the data of ``pytz``, and not from the host's.
 
     It has the offsets of local mean time to the second (Stockholm in 1818: +00:53:28).
     """
@@ -112,6 +120,39 @@ class Zone(ZoneInfo):
         return _native_moment(moment, self)
 
 
+class PinnedZone(native.tzinfo):
+    """A zone's name with one UTC offset, which holds whatever the installed rules say."""
+
+    def __init__(self, key: str, seconds: int) -> None:
+        self.key = key
+        self._offset = native.timedelta(seconds=seconds)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.key, int(self._offset.total_seconds()))
+
+    def utcoffset(self, moment: Any) -> native.timedelta:
+        return self._offset
+
+    def dst(self, moment: Any) -> native.timedelta:
+        return native.timedelta()
+
+    def tzname(self, moment: Any) -> str:
+        return self.key
+
+
+pinned_zone = lru_cache(maxsize=4096)(PinnedZone)
+
+
+@lru_cache(maxsize=1024)
+def installed_zone(name: str) -> Zone | None:
+    """The installed rules of the zone with this name; None if there are none."""
+    try:
+        with pytz.open_resource(name) as data:
+            return Zone.from_file(data, key=name)
+    except (KeyError, ValueError, OSError):
+        return None
+
+
 @lru_cache(maxsize=1024)
 def named_zone(name: str) -> native.tzinfo:
     """The zone of the IANA database with this name, in which blanks may stand for ``_``.
@@ -120,14 +161,16 @@ def named_zone(name: str) -> native.tzinfo:
         CypherArgumentError: there is no such zone.
     """
     name = name.replace(" ", "_")
-    try:
-        with pytz.open_resource(name) as data:
-            return Zone.from_file(data, key=name)
-    except (KeyError, ValueError, OSError):
+    # Other paths to a zone's file, and the placeholder Factory, are no names that drivers or
+    # earlier releases can read.
+    key = "/".join(part for part in name.split("/") if part not in ("", "."))
+    zone = installed_zone("Etc/UTC" if key == "Factory" else key) if len(key) < 256 else None
+    if zone is None:
         raise CypherArgumentError(
             f"Unknown time zone `{name}`: use an offset such as +01:00 or a name of the IANA "
             "database such as Europe/Stockholm."
-        ) from None
+        )
+    return zone
 
 
 def zone_name(zone: native.tzinfo | None) -> str | None:
@@ -208,30 +251,52 @@ def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
         moved = zone.fromutc(utc.replace(tzinfo=zone))
         offset = moved.utcoffset()
         assert offset is not None
-        if moved.fold and isinstance(zone, ZoneInfo):
-            zone = pytz_variant(pytz.timezone(zone.key), utc, offset)
         seconds = offset.days * 86_400 + offset.seconds
+        if moved.fold and isinstance(zone, ZoneInfo):
+            zone = pinned_zone(zone.key, seconds)
         days, ticks = divmod(nanos + seconds * NANOS_PER_SECOND, NANOS_PER_DAY)
         ordinal = days + UNIX_EPOCH_ORDINAL
     return DateTime.combine(date_of_ordinal(ordinal), time_of_ticks(ticks, zone))
 
 
-def pytz_variant(zone: Any, utc: native.datetime, offset: native.timedelta) -> native.tzinfo:
-    """Return the ``pytz`` tzinfo object for the offset that ``zone`` has at the instant ``utc``.
-
-    The tables of ``pytz`` end with 2037, so a later offset is looked for in that year.
-    """
-    local = zone.fromutc(utc)
-    if utc.year > _PYTZ_YEAR_MAX and local.utcoffset() != offset:
-        months = (zone.fromutc(native.datetime(_PYTZ_YEAR_MAX, m, 1)) for m in range(1, 13))
-        local = next((each for each in months if each.utcoffset() == offset), local)
-    variant: native.tzinfo = local.tzinfo
-    return variant
-
-
 def whole_zone(zone: native.tzinfo) -> native.tzinfo:
-    """The complete named zone for a ``pytz`` zone object that has only one of its offsets."""
+    """The installed rules, if there are any, for a zone object that has only one of its offsets."""
+    if isinstance(zone, PinnedZone):
+        return installed_zone(zone.key) or zone
     return named_zone(zone.zone) if isinstance(zone, pytz.tzinfo.DstTzInfo) else zone
+
+
+def by_installed_rules(value: Any) -> Any:
+    """Give a stored date-time the local time that the installed rules have for its instant.
+
+    Other values are returned as they are. So is local mean time, which drivers round to minutes.
+    """
+    if not isinstance(value, DateTime) or not isinstance(value.tzinfo, PinnedZone):
+        return value
+    current = date_time_of_instant(epoch_nanos(value), value.tzinfo)
+    is_same = abs(local_nanos(current) - local_nanos(value)) < 60 * NANOS_PER_SECOND
+    return value if is_same else current
+
+
+def is_former_offset(value: DateTime, seconds: int) -> bool:
+    """Whether the zone of ``value`` has lately given up an offset, so that older rules have it."""
+    assert value.tzinfo is not None
+    zone = whole_zone(value.tzinfo)
+    offset = native.timedelta(seconds=seconds)
+
+    def is_used_in(year: int) -> bool:
+        return any(zone.utcoffset(native.datetime(year, m, 1)) == offset for m in range(1, 13))
+
+    years = range(_OLDEST_RULES_YEAR, min(value.year, _OLDEST_RULES_YEAR + 50) + 1)
+    return any(map(is_used_in, years)) and not is_used_in(years.stop)
+
+
+def restatable(value: Any) -> Any:
+    """Return ``value`` if ``datetime()`` accepts its text, and else a value of the same instant."""
+    current = by_installed_rules(value)
+    if current is value or is_former_offset(value, offset_seconds(value) or 0):
+        return value
+    return current
 
 
 def zoned(date: Date, clock: Time) -> DateTime:
@@ -242,14 +307,14 @@ def zoned(date: Date, clock: Time) -> DateTime:
     """
     value = DateTime.combine(date, clock)
     zone = clock.tzinfo
-    if not isinstance(zone, (ZoneInfo, pytz.tzinfo.DstTzInfo)):
+    if not isinstance(zone, (ZoneInfo, PinnedZone, pytz.tzinfo.DstTzInfo)):
         return value
     same = date_time_of_instant(epoch_nanos(value), zone)
     if isinstance(zone, ZoneInfo):
         return value if local_nanos(same) == local_nanos(value) else same
     if local_nanos(same) == local_nanos(value):
         return same
-    return DateTime.combine(date, time_of_ticks(clock.ticks, whole_zone(zone)))
+    return zoned(date, time_of_ticks(clock.ticks, whole_zone(zone)))
 
 
 def with_offset(value: DateTime, seconds: int | None) -> DateTime:

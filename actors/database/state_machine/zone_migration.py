@@ -1,0 +1,175 @@
+"""The leader's part in giving offsets to the date-times that releases up to 0.9.0 have stored.
+
+Until then, each server reads such values by its own rules. The leader goes through each graph in
+``Databases.unmigrated``, and logs its date-times with named zones as it reads them, a few thousand
+in an entry. That changes nothing in the leader's graph, so it needs no locks, meets no conflict,
+fires no trigger and is not captured. A graph's last entry has the rules by which its past and its
+captured changes are read from then on. A new leader begins the unfinished graph again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.database import ServerDatabase
+from rayft.actors.database.past.journal import journal_in
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.log_commands import ZonesMigrated, ZonesRestated, encode
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.roots import opened
+from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage import write_set_codec
+from rayft.graph.storage.base.zone_codec import installed_rules, old_zone_names
+from rayft.graph.storage.cdc.change_log import ChangeLog
+from rayft.graph.storage.old_zones import has_objects, object_pages, restatement
+from rayft.graph.storage.write_set import WriteSet
+
+__all__ = ["ZoneMigration"]
+
+# The number of graphs that one step looks at, to finish those without date-times in one entry.
+_GRAPHS_AT_ONCE = 32
+# A graph that is damaged, or has a zone that the leader lacks, is tried again after this time.
+_RETRY_SECONDS = 600.0
+
+
+class ZoneMigration:
+    """Migrates graphs in short steps, during one term of a leader."""
+
+    def __init__(self, replica: Replica, writer: Writer) -> None:
+        self._replica = replica
+        self._writer = writer
+        self._database: ServerDatabase | None = None  # the graph whose ``_steps`` are under way
+        self._steps: Iterator[bool] = iter(())
+        self._exchanged_version = 0
+        self._retry_at: dict[int, float] = {}
+        self._troubles: dict[int, str] = {}
+
+    def stuck(self) -> list[str]:
+        """Describe the migrations that cannot go on. Any thread may call this."""
+        waiting = self._replica.databases.unmigrated
+        return [text for number, text in list(self._troubles.items()) if number in waiting]
+
+    def step(self, now: float) -> bool:
+        """Propose at most one entry, and return whether anything was done.
+
+        All commands that were proposed before must be settled.
+        """
+        database = self._database
+        if database is None:
+            return self._begin(now)
+        is_replaced = database.exchanged_version != self._exchanged_version
+        if is_replaced or not self._is_ready(database, now):
+            self._database = None
+            return True
+        # A long write's fork would become the head, and lack this step.
+        if self._writer.long_writes.of(database):
+            return False
+        database.used_at = now
+        try:
+            return next(self._steps)
+        except StopIteration:
+            self._troubles.pop(database.record.number, None)
+        except GraphError as error:
+            self._retry_at[database.record.number] = now + _RETRY_SECONDS
+            self._note_trouble(database, error.message)
+        self._database = None
+        return True
+
+    def _is_ready(self, database: ServerDatabase, now: float) -> bool:
+        number = database.record.number
+        owner = self._replica.databases.get(max(number, ~number))
+        if owner is None or database.dropped or owner.is_frozen or database.is_suspended:
+            return False
+        return self._retry_at.get(number, now) <= now
+
+    def _note_trouble(self, database: ServerDatabase, reason: str) -> None:
+        text = f"in {database.name}, date-times of an earlier release wait for their offsets"
+        self._troubles[database.record.number] = f"{text}: {reason}"
+
+    def _begin(self, now: float) -> bool:
+        databases = self._replica.databases
+        waiting = filter(None, map(databases.get, databases.unmigrated))
+        plain = []
+        for database in islice((d for d in waiting if self._is_ready(d, now)), _GRAPHS_AT_ONCE):
+            if self._may_have_date_times(database):
+                self._database = database
+                self._exchanged_version = database.exchanged_version
+                self._steps = self._migrate(database)
+                break
+            plain.append(database.record.number)
+        if plain:
+            self._writer.propose(encode(ZonesMigrated({}, tuple(plain))))
+        return bool(plain) or self._database is not None
+
+    def _may_have_date_times(self, database: ServerDatabase) -> bool:
+        try:
+            root = database.recent_root()
+        except CorruptionError:
+            return True
+        return has_objects(root) or bool(root.changes.size or database.record.past_seconds)
+
+    def _migrate(self, database: ServerDatabase) -> Iterator[bool]:
+        """Take one step for each item, which says whether the step could be taken."""
+        for of_nodes in (True, False):
+            start: int | None = 0
+            while start is not None:
+                write_set, next_id, unknown = restatement(database.head, start, of_nodes=of_nodes)
+                if unknown:
+                    raise GraphError(f"the leader lacks the zone {min(unknown)} (upgrade pytz)")
+                applied_count = self._replica.restated_count
+                yield not write_set.steps or self._propose(database, write_set)
+                if not write_set.steps or self._replica.restated_count > applied_count:
+                    start = next_id
+        names: set[str] = set()
+        for data in self._history(database):
+            names |= old_zone_names(data)
+            yield True
+        migrated = ZonesMigrated(installed_rules(names), (database.record.number,))
+        self._writer.propose(encode(migrated))
+        log.info("date-times have their offsets", database=database.name)
+
+    def _propose(self, database: ServerDatabase, write_set: WriteSet) -> bool:
+        """Propose a restatement, unless a server lacks room for it."""
+        number = database.record.number
+        encoded = write_set_codec.encode(write_set)
+        try:
+            self._writer.room.admit(database, write_set, len(encoded))
+        except GraphError:
+            self._note_trouble(database, "a server lacks memory or disk space")
+            return False
+        self._troubles.pop(number, None)
+        written = []
+        if number >= 0:  # nothing builds on the base of a branch, so it changes at the commit
+            self._replica.take_lead(database)
+            root = database.head.fork()
+            root.apply(write_set)
+            database.head = root
+            # No earlier fork, of a transaction or of a merge, may become the head any more.
+            database.missed = None
+            self._replica.exchange_count += 1
+            written.append(database)
+        self._writer.propose(encode(ZonesRestated(number, encoded)), written=written)
+        return True
+
+    def _history(self, database: ServerDatabase) -> Iterator[bytes | memoryview]:
+        """Yield the encoded values of a graph's captured changes and of its past, in pieces."""
+        yield from _pieces(database.head.changes)
+        if (past := self._replica.pasts.get(database.record.number)) is None:
+            return
+        seen: set[bytes] = set()
+        for period in past.periods:
+            yield from _pieces(journal_in(past.journal_of(period)))
+            stored = past.roots_of(period)[0]
+            for page in () if stored is None else object_pages(opened(stored, unfilled_index)):
+                if page.block.name not in seen:
+                    seen.add(page.block.name)
+                    yield page.block.read()
+
+
+def _pieces(changes: ChangeLog) -> Iterator[bytes]:
+    for segment in changes.segments:
+        yield b"".join(segment.transactions())
+    yield b"".join(changes.newest)
