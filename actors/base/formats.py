@@ -70,6 +70,7 @@ __all__ = [
     "OLDEST_PEER",
     "OLDEST_PEER_RELEASE",
     "SIGHTINGS",
+    "ZONE_OFFSETS",
     "appendable",
     "installed_version",
     "outdated_text",
@@ -111,6 +112,10 @@ CODE_FOR_EACH_PYTHON = 11
 
 # From this format on, a leader tells its followers its sightings (``server/rollbacks.py``).
 SIGHTINGS = 11
+
+# From this format on, all servers store date-times with their offsets, and those of earlier
+# releases are migrated (``state_machine/zone_migration.py``).
+ZONE_OFFSETS = 11
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -35,6 +35,7 @@ import numpy as np
 from rayft.graph.storage.base.derived import derived
 from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.base.value_codec import write_float_lists, write_value
+from rayft.graph.storage.base.zone_codec import Verbatim, reading_by
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import (
     CHUNK_BITS,
@@ -94,12 +95,13 @@ class _RestingHash(NamedTuple):
         self.rest()
 
 
-def digest(root: Reads) -> bytes:
+def digest(root: Reads, reading: Verbatim = Verbatim.AS_STORED) -> bytes:
     """Hash a root's contents to 16 bytes (BLAKE2b), which are equal for equal graphs.
 
     Reads all data, and uses no cached chunk digests.
     """
-    return _digest(root, _Scan(lambda number: True, lambda: None))
+    with reading_by(reading):
+        return _digest(root, _Scan(lambda number: True, lambda: None))
 
 
 def quick_digest(root: Reads, turn: int = 0, rest: Callable[[], None] = lambda: None) -> bytes:
@@ -109,7 +111,8 @@ def quick_digest(root: Reads, turn: int = 0, rest: Callable[[], None] = lambda: 
     ``rest`` is called after each step of hashing, and may sleep.
     """
     part = turn % SCRUB_TURNS
-    return _digest(root, _Scan(lambda number: number % SCRUB_TURNS == part, rest))
+    with reading_by(Verbatim.AS_STORED):
+        return _digest(root, _Scan(lambda number: number % SCRUB_TURNS == part, rest))
 
 
 def _digest(root: Reads, scan: _Scan) -> bytes:

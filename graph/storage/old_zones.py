@@ -15,6 +15,7 @@ from neo4j.time import DateTime
 
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.base.zone_codec import (
+    RULELESS,
     UnknownZone,
     ZoneRules,
     installed_rules,
@@ -77,6 +78,8 @@ def restatement(root: Root, start: int, *, of_nodes: bool) -> Restatement:
             values = read(holders, key)
             if len(named := _named_rows(values, unknown)):
                 write_set.steps.append(setting(holders[named], key, values.take(named)))
+    if write_set.steps:  # the old values of a restored image get their offsets by being decoded
+        write_set = replace(decode(encode(write_set)), is_checked=True)
     return Restatement(write_set, next_id, unknown)
 
 
@@ -86,7 +89,7 @@ def _named_rows(values: Vector, unknown: set[str]) -> IntArray:
     def is_restated(zones: list[Any]) -> bool:
         missing = {zone.key for zone in zones if type(zone) is UnknownZone}
         unknown.update(missing)
-        return not missing and any(zone_name(zone) not in (None, "UTC") for zone in zones)
+        return not missing and any(zone_name(zone) not in (None, *RULELESS) for zone in zones)
 
     if isinstance(values, TemporalVector) and values.type is TemporalType.ZONED_DATETIME:
         by_zone = np.array([is_restated([zone]) for zone in values.zones])
@@ -191,11 +194,11 @@ def object_pages(root: Root) -> Iterator[ValuePage]:
 
 def has_old_values(root: Root) -> bool:
     """Whether the blocks of ``root`` may hold old values. Raises ``CorruptionError``."""
-    return any(old_zone_names(page.block.read()) - {"UTC"} for page in object_pages(root))
+    return any(old_zone_names(page.block.read()) for page in object_pages(root))
 
 
 def check_zoned_indexes(root: Root) -> None:
-    """Compare the indexes on stored date-times with the graph, since other rules may have keyed them.
+    """Check the indexes on stored date-times, whose keys may come from other rules.
 
     A wrong index is built again before its next use. Raises ``CorruptionError``.
     """

@@ -58,6 +58,7 @@ from rayft.graph.limits import (
 )
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.names import Names
+from rayft.graph.storage.base.zone_codec import Verbatim, reading_by
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Arrays, Chunked, Epoch
@@ -278,7 +279,8 @@ def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
 
     def encoded(some: IntArray) -> bytes:
         out = bytearray()
-        write_vector(out, Vector(kind, heap.peek(some)))
+        with reading_by(Verbatim.AS_STORED):  # as the digest reads them
+            write_vector(out, Vector(kind, heap.peek(some)))
         return bytes(out)
 
     parts = [numbers[part] for part in portions(sizes_of(heap, numbers))]

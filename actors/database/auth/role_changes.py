@@ -11,11 +11,12 @@ from dataclasses import replace
 from hashlib import blake2b
 from itertools import product
 from math import prod
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from msgspec import structs
 
 from rayft._dataclasses import dataclass
+from rayft._lazy_modules import LazyModule
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE, is_access
 from rayft.actors.database.auth.permissions import Allowed, Permissions
 from rayft.actors.database.auth.roles import (
@@ -38,6 +39,11 @@ from rayft.graph.cypher.syntax.privileges import (
     Qualifier,
 )
 from rayft.graph.errors import GraphError
+
+if TYPE_CHECKING:
+    from rayft.actors.database.auth import zoned_conditions
+else:
+    zoned_conditions = LazyModule("rayft.actors.database.auth.zoned_conditions")
 
 __all__ = [
     "DECIDERS",
@@ -203,6 +209,8 @@ def _change_privileges(
             given, taken = _rules_as_in_memgraph(change, named, held, directory.default.number)
             if any(map(is_access, given)):
                 _check_opens_nothing_else(name, user, users, directory)
+        if any(each.condition for each in taken):
+            taken = tuple(dict.fromkeys([*taken, *zoned_conditions.held_as(taken, held)]))
         difference = RoleChange(
             name,
             tuple(each for each in given if each not in held),

@@ -30,9 +30,11 @@ from contextlib import suppress
 from functools import cached_property, partial
 from itertools import chain, islice
 from math import inf
+from typing import TYPE_CHECKING
 
 from msgspec import Struct, structs
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import (
     FIRST,
@@ -50,7 +52,7 @@ from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.actors.database.execution.isolation.missed_writes import MissedWrites
 from rayft.actors.database.execution.state_parts import DatabaseState, pending_bytes
 from rayft.actors.database.moves.protocol import MoveStage, Transit
-from rayft.actors.database.past.past import database_of
+from rayft.actors.database.past.past import UNMIGRATED, database_of
 from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.shelf import FIRST_NUMBER
 from rayft.actors.database.rpc.redirects import elsewhere, moving
@@ -70,6 +72,11 @@ from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Writ
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact, is_mostly_garbage
 from rayft.graph.storage.writes.growth import data_bytes
 from rayft.graph.storage.writes.repacking import Repacker
+
+if TYPE_CHECKING:
+    from rayft.graph.storage import old_zones
+else:
+    old_zones = LazyModule("rayft.graph.storage.old_zones")
 
 __all__ = [
     "READ_ONLY",
@@ -236,6 +243,8 @@ class ServerDatabase:
     def head(self) -> Root:
         """The graph with all writes so far. Its first use opens or creates the graph."""
         root = open_graph(self.record, self._stored(), self._borrow_index)
+        if self.record.number in self._databases.unmigrated:
+            old_zones.check_zoned_indexes(root)
         self._databases.open[self] = None
         self._opened_ids = _used_ids(root)
         self._databases.note_backlog(self, root)
@@ -370,6 +379,7 @@ class ServerDatabase:
         self._databases.suspended.discard(self.record.number)
         self._databases.open.pop(self, None)
         self._databases.backlogged.pop(self, None)
+        self._databases.unmigrated.pop(self.record.number, None)
         self._databases.unsaved[self.record.number] = None
         if self.base is not None:
             self.base.drop()
@@ -625,6 +635,9 @@ class Databases:
         self.uncompared: dict[ServerDatabase, None] = {}
         self.unswept: dict[ServerDatabase, None] = {}
         self._last_compared = 0
+        # The graphs that may have date-times without offsets (``state_machine/zone_migration.py``),
+        # each with the unique indexes whose keys the migration has changed on this server.
+        self.unmigrated: dict[int, set[str]] = {}
 
     def __iter__(self) -> Iterator[ServerDatabase]:
         """Yield the databases by ascending number, which is the same order on all servers."""
@@ -701,6 +714,13 @@ class Databases:
         if root.triggers.by_name or self.backlogged:
             self.note_backlog(database, root)
         self.describe(database, root)
+
+    def note_unmigrated(self, databases: Iterable[ServerDatabase]) -> None:
+        """Record that databases, their bases and pasts may have date-times without offsets."""
+        for database in databases:
+            for one in filter(None, (database, database.base)):
+                self.unmigrated.setdefault(one.record.number, set())
+            self.pasts.note_old_zones(database.record.number, UNMIGRATED, {})
 
     def note_backlog(self, database: ServerDatabase, root: Root) -> None:
         """Record whether triggers have a backlog, so that a new leader need not open each graph."""
@@ -818,7 +838,8 @@ class Databases:
         closed = [one for one in oldest if not one.is_open][:_CLOSED_COMPARED]
         chosen = dict.fromkeys(chain(closed, (one for one in oldest if one.is_open), waiting))
         written = [database.record.number for database in islice(chosen, count)]
-        return sorted({self.directory.default.number, *written, *others} - {SYSTEM.number})
+        numbers = {self.directory.default.number, *written, *others} - {SYSTEM.number}
+        return sorted(number for number in numbers if number not in self.unmigrated)
 
     def compared(self, number: int) -> None:
         """Remove a database from those that wait for a digest comparison between the servers."""
@@ -849,6 +870,10 @@ class Databases:
                     self._fork(database, origin())
                 except DamageError:
                     self.suspend(database)
+                past = None if record.parent is None else self.pasts.get(record.parent)
+                is_old = past is not None and change.as_of and past.has_old_zones(change.as_of)
+                if is_old or record.parent in self.unmigrated:
+                    self.note_unmigrated([database])
             # Keep the current graph fields: a write may have changed them since the leader decided
             # this change.
             now = database.record

@@ -23,7 +23,7 @@ from heapq import merge
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from msgspec import Struct, msgpack
+from msgspec import Struct, field, msgpack
 
 from rayft.actors.base.bookmarks import bookmark_of, place_of
 from rayft.actors.base.timeline import SKEW_MS, Reading
@@ -41,6 +41,7 @@ from rayft.actors.database.past.stopwatch import Stopwatch
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.roots import StoredRoot
 from rayft.graph.storage import ttl
+from rayft.graph.storage.base.zone_codec import Verbatim, reading_by
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.projections import ProjectionCatalog
 from rayft.graph.storage.store import Root
@@ -50,7 +51,7 @@ from rayft.graph.storage.write_set_codec import encode, has_matrices
 from rayft.graph.storage.writes.growth import data_bytes
 from rayft.graph.storage.writes.packed_changes import decode_logged
 
-__all__ = ["Past", "Period", "database_of", "reset_root", "retained"]
+__all__ = ["UNMIGRATED", "Past", "Period", "database_of", "reset_root", "retained"]
 
 # The replay cost at which a period's journal ends, in units of about a microsecond.
 WORK_MAX = 2_000_000
@@ -63,6 +64,8 @@ _BYTES_PER_WORK: Final = 8
 _NUMBERS_PER_DATABASE: Final = 2**28
 # The number of measured steps of the clock that a history keeps. Older ones count as unmeasured.
 _CLOCK_STEPS_MAX: Final = 64
+# ``Past.old_until`` while date-times wait for their offsets.
+UNMIGRATED: Final = 2**62
 
 
 class Period(Struct, array_like=True, gc=False):
@@ -100,6 +103,8 @@ class _StoredPast(Struct, array_like=True):
     arrived: int = 0
     aged_ms: int = 0
     clock_steps: tuple[Reading, ...] = ()
+    old_until: int | None = UNMIGRATED
+    zone_rules: dict[str, bytes] = field(default_factory=dict)
 
 
 def database_of(number: int) -> int:
@@ -146,6 +151,10 @@ class Past:
         self.arrived = 0  # the log index at which the database moved here
         self.aged_ms = 0  # the leader's time of the last ``age``, or else of the beginning
         self.clock_steps: tuple[Reading, ...] = ()  # the measured steps of the leaders' clocks
+        # The states up to this log index may have date-times without offsets, which are read by
+        # ``zone_rules`` (``state_machine/zone_migration.py``).
+        self.old_until: int | None = None
+        self.zone_rules: dict[str, bytes] = {}
         self.stopwatch = Stopwatch()  # this server's measure of the time since ``aged_ms``
         self.sizes: dict[int, int] = {}  # each period's bytes, keyed by its serial (``space.py``)
         self.measured = b""  # the ``stored_name`` at which ``sizes`` was measured
@@ -156,6 +165,10 @@ class Past:
     def latest(self) -> Mark:
         """The log position and time at which the database's current state began."""
         return self.periods[-1].end
+
+    def has_old_zones(self, index: int) -> bool:
+        """Whether the state at a log index may have date-times without offsets."""
+        return self.old_until is not None and index <= self.old_until
 
     # ----------------------------------------------------------------- recording
 
@@ -182,7 +195,8 @@ class Past:
         period, kept = self.periods[-1], []
         work = period.work + sum(map(len, write_sets)) // _BYTES_PER_WORK
         for encoded in write_sets if work <= WORK_MAX else ():
-            write_set = decode_logged(encoded)
+            with reading_by(Verbatim.AS_STORED):  # it may be encoded again
+                write_set = decode_logged(encoded)
             changes = write_set.triggers if with_triggers else ()
             changes = changes and tuple(change for change in changes if type(change) is not Fail)
             if write_set.steps or changes:
@@ -245,6 +259,9 @@ class Past:
         count = max(self._place(PastPosition.at_index(oldest.log_index)), 0)
         self._release(self.periods[:count])
         self.periods = self.periods[count:]
+        if not self.has_old_zones(self.periods[0].start.log_index):
+            self.old_until = None
+            self.zone_rules = {}
         self.clock_steps = tuple(s for s in self.clock_steps if s.log_index >= oldest.log_index)
         self.stays = tuple(s for s in self.stays if s.last + s.shift >= self.oldest.log_index)
 
@@ -255,6 +272,8 @@ class Past:
         group's log.
         """
         by = -last - 1
+        if self.old_until is not None and self.old_until != UNMIGRATED:
+            self.old_until += by
         stays = *self.stays, Stay(group, self.arrived, last, 0)
         self.stays = tuple(stay._replace(shift=stay.shift + by) for stay in stays)
         self.oldest, self.arrived = self.oldest.shifted(by), index
@@ -374,7 +393,14 @@ class Past:
         """Store the list of periods and the open journal in the ``Shelf``, for a checkpoint."""
         self._save_journal()
         stored = _StoredPast(
-            self.oldest, self.periods, self.stays, self.arrived, self.aged_ms, self.clock_steps
+            self.oldest,
+            self.periods,
+            self.stays,
+            self.arrived,
+            self.aged_ms,
+            self.clock_steps,
+            self.old_until,
+            self.zone_rules,
         )
         listed = msgpack.encode(stored)
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
@@ -414,6 +440,8 @@ class Past:
             self.oldest, self.periods = stored.oldest, stored.periods
             self.stays, self.arrived = stored.stays, stored.arrived
             self.aged_ms, self.clock_steps = stored.aged_ms, stored.clock_steps
+            self.old_until = stored.old_until
+            self.zone_rules = stored.zone_rules
             last = self.periods[-1]
             self._open = last.serial, in_memory(journal_in(self.roots_of(last)[1]))
         return bool(self.periods)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from itertools import islice
 from typing import Final
 
@@ -78,6 +78,13 @@ class Pasts:
         if (past := self._by_number.pop(number, None)) is not None:
             past.drop()
             self._unsaved.pop(past, None)
+            self._built = {state: used for state, used in self._built.items() if state.past != past}
+
+    def note_old_zones(self, number: int, until: int, rules: Mapping[str, bytes]) -> None:
+        """Record up to which index a history has date-times without offsets, and their rules."""
+        if (past := self.to_change(number)) is not None:
+            past.old_until = until
+            past.zone_rules = {**rules, **past.zone_rules}
             self._built = {state: used for state, used in self._built.items() if state.past != past}
 
     def note_clock_step(self, time_ms: int, step_ms: int) -> None:

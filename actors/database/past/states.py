@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from itertools import chain, pairwise
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from rayft._dataclasses import dataclass
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.timeline import Reading, states_at
 from rayft.actors.database.databases.directory import DatabaseRecord
@@ -19,7 +20,13 @@ from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import index_from
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.zone_codec import reading_by
 from rayft.graph.storage.store import Root
+
+if TYPE_CHECKING:
+    from rayft.graph.storage import old_zones
+else:
+    old_zones = LazyModule("rayft.graph.storage.old_zones")
 
 __all__ = ["END_OF_TIME", "PastState", "Recipe", "RetentionWindow", "listed_states", "not_kept"]
 
@@ -67,14 +74,21 @@ class Recipe:
         root = opened(self.root, partial(index_from, self.present)).fork()
         root.database = self.present.database
         start, end = self.start, self.end
+        rules = self.past.zone_rules
+        if is_old := self.past.has_old_zones(start.log_index):
+            old_zones.restate_by(root, rules)
+            old_zones.check_zoned_indexes(root)
         for mark, record in records(journal_in(self.journal), self.shift):
             if not self.position.includes(*mark[:2]):
                 end = mark
                 break
             if mark.log_index > start.log_index:
                 check()
-                for write_set in write_sets_of(record):
-                    write_set.is_checked = write_set.has_schema  # see ``schema_changes.py``
+                with reading_by(rules):
+                    write_sets = list(write_sets_of(record))
+                for write_set in write_sets:
+                    # See ``schema_changes.py``. Old date-times may have become duplicates.
+                    write_set.is_checked = write_set.has_schema or is_old
                     root.apply(write_set)
                 start = mark
         return PastState(self.past, root, start, end)

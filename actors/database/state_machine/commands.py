@@ -11,8 +11,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable
+from typing import TYPE_CHECKING
 from uuid import UUID
 
+from rayft._lazy_modules import LazyModule
+from rayft.actors.base import formats
+from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.databases.changes import (
     AlterDatabase,
@@ -49,13 +53,20 @@ from rayft.actors.database.state_machine.forks.branching import Branching
 from rayft.actors.database.state_machine.forks.past_commands import PastCommands
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.host import Host
-from rayft.actors.database.state_machine.log_commands import DatabasesChanged
+from rayft.actors.database.state_machine.log_commands import NOBODY, DatabasesChanged, UsersChanged
 from rayft.actors.database.state_machine.moving.mover import Mover
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.restoring.restorer import Restorer
 from rayft.actors.database.state_machine.sharing import GroupSharing
 from rayft.actors.database.state_machine.user_registry import may_revoke, users_change
 from rayft.bolt.packer import Packer
+
+if TYPE_CHECKING:
+    from rayft.actors.database.auth import zoned_conditions
+    from rayft.actors.database.state_machine import zone_migration
+else:
+    zoned_conditions = LazyModule("rayft.actors.database.auth.zoned_conditions")
+    zone_migration = LazyModule("rayft.actors.database.state_machine.zone_migration")
 
 __all__ = ["CommandQueue"]
 
@@ -86,6 +97,8 @@ class CommandQueue:
         # Each command is paired with the result that a query thread prepared for it, or None.
         self.waiting: deque[tuple[RequestContext, object]] = deque()
         self._proposed = 0  # the replica's version after the last command
+        self.migration: zone_migration.ZoneMigration | None = None  # of this leader's term
+        self._restated_users: Users | None = None  # whose privileges have all their offsets
 
     def submit(self, context: RequestContext) -> None:
         if len(self.waiting) >= WAITING_MAX:
@@ -127,6 +140,36 @@ class CommandQueue:
         self._past.sweep(may_propose=may_propose and replica.version == version)
         if replica.version != version:
             self._proposed = replica.version
+
+    def migrate_graphs(self) -> bool:
+        """Take a step in giving offsets to old date-times. Return whether the next may follow."""
+        if not self._may_migrate():
+            return False
+        self.migration = self.migration or zone_migration.ZoneMigration(self._replica, self._writer)
+        version = self._replica.version
+        has_advanced = self.migration.step(self._executor.runtime.clock())
+        if self._replica.version != version:
+            self._proposed = self._replica.version
+        return has_advanced
+
+    def migrate_privileges(self) -> None:
+        """Give offsets to the date-times in privileges, after an upgrade or a restore."""
+        users = self._replica.users
+        is_first = self._replica.databases.directory.group == FIRST_GROUP
+        if users is self._restated_users or not is_first or not self._may_migrate():
+            return
+        has_conditions = any(role.conditions for role in users.roles.values()) or any(
+            privilege.condition for user in users for privilege in user.privileges
+        )
+        if has_conditions and (change := zoned_conditions.restated_privileges(users)):
+            self._writer.propose(log_commands.encode(UsersChanged(change, NOBODY)))
+            self._proposed = self._replica.version
+        else:
+            self._restated_users = users
+
+    def _may_migrate(self) -> bool:
+        is_readable = self._replica.format >= formats.ZONE_OFFSETS
+        return is_readable and self._may_propose() and self._writer.room.has_disk_reserve()
 
     def _may_propose(self) -> bool:
         """Whether the log has room, and no earlier command is pending.

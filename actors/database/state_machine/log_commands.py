@@ -83,6 +83,8 @@ __all__ = [
     "TransactionId",
     "Transactions",
     "UsersChanged",
+    "ZonesMigrated",
+    "ZonesRestated",
     "class_of",
     "clock_step_of",
     "decode",
@@ -115,7 +117,10 @@ _TRANSACTIONS = tuple(
     for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES, _KIND_STAGED)
 )
 # The format that introduced each kind of entry, if it is newer than ``formats.OLDEST_PEER``.
-FIRST_FORMATS: dict[int, int] = {}
+FIRST_FORMATS: dict[int, int] = {
+    44: formats.ZONE_OFFSETS,
+    45: formats.ZONE_OFFSETS,
+}
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
 _COUNTED = struct.Struct("<BBI")
@@ -352,6 +357,22 @@ class LogArchived:
     time_ms: int  # when the entry at ``index`` was proposed, in milliseconds since 1970
 
 
+@dataclass(frozen=True, slots=True)
+class ZonesRestated:
+    """The log command that gives date-times the leader's offsets (``zone_migration.py``)."""
+
+    graph: int  # the number of a database, or of a branch's base
+    write_set: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class ZonesMigrated:
+    """The log command which says that all date-times of some graphs have their offsets."""
+
+    rules: dict[str, bytes]  # for their pasts and their captured changes
+    graphs: tuple[int, ...]
+
+
 Command = (
     Transactions
     | StagedPart
@@ -374,6 +395,8 @@ Command = (
     | RestorePart
     | RestoreEnded
     | RestoreDropped
+    | ZonesRestated
+    | ZonesMigrated
 )
 
 
@@ -465,6 +488,8 @@ _LAYOUTS: dict[int, tuple[Any, dict[str, _PayloadField]]] = {
     41: (MoveAdvanced, {"transit": _packed(Transit)}),
     42: (MoveAdvanced, {"transit": _packed(Transit), "manifest": _packed(MoveManifest)}),
     43: (JobsChanged, {"transaction": _WHO, "change": _json(JobsChange)}),
+    44: (ZonesRestated, {"graph": _packed(int), "write_set": _BYTES}),
+    45: (ZonesMigrated, {"rules": _packed(dict[str, bytes]), "graphs": _packed(tuple[int, ...])}),
 }
 
 

@@ -22,12 +22,13 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import repeat
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from uuid import UUID
 
 from msgspec import convert, structs, to_builtins
 
 from rayft._dataclasses import dataclass
+from rayft._lazy_modules import LazyModule
 from rayft.actors.base import formats
 from rayft.actors.base.errors import Outdated
 from rayft.actors.database.auth.identities import moved_homes
@@ -78,6 +79,8 @@ from rayft.actors.database.state_machine.log_commands import (
     TransactionId,
     Transactions,
     UsersChanged,
+    ZonesMigrated,
+    ZonesRestated,
 )
 from rayft.actors.database.state_machine.moving.arrivals import Arrivals
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
@@ -93,6 +96,11 @@ from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.packed_changes import decode_logged
+
+if TYPE_CHECKING:
+    from rayft.actors.database.state_machine import zone_entries
+else:
+    zone_entries = LazyModule("rayft.actors.database.state_machine.zone_entries")
 
 __all__ = ["Replica", "Speculation"]
 
@@ -136,6 +144,7 @@ class Replica:
         self.pending: deque[Speculation] = deque()
         self.version = 0  # the version of the newest speculation
         self.exchange_count = 0  # counts the graphs replaced wholesale, as by a restore or a reset
+        self.restated_count = 0  # counts the applied ``ZonesRestated`` commands
         # The digest command in the last applied entry, if it had one.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts(keeper.offer)
@@ -404,7 +413,11 @@ class Replica:
             self._begin_past(command.database)
             if command.branches is not None:
                 self._restore_branches(self._numbered(command.database), command.branches)
+            is_image = bool(self.restore_parts.parts)
+            zone_entries.note_arrival(self.databases, self._numbered(command.database), is_image)
             self.restore_parts.clear()
+        elif isinstance(command, ZonesRestated | ZonesMigrated):
+            self._migrate_zones(command, ours=ours)
         elif isinstance(command, JobsChanged | StandbyReported | LogArchived):
             self._note_job(command)
         elif isinstance(command, FunctionChanged):
@@ -435,6 +448,8 @@ class Replica:
             self.cluster_id = self.cluster_id or command.cluster_id
             self.raise_format(command.format)
         elif isinstance(command, FormatRaised):
+            if self.format < formats.ZONE_OFFSETS <= command.format:
+                self.databases.note_unmigrated(self.databases)
             self.raise_format(command.format)
         elif isinstance(command, (DigestAsked, DigestAgreed)):
             self.check = command
@@ -442,6 +457,25 @@ class Replica:
         if (who := getattr(asked, "transaction", NOBODY)) != NOBODY:
             self.outcomes.record([who], index)
         self._stamp(before, index)
+
+    def _migrate_zones(self, command: ZonesRestated | ZonesMigrated, *, ours: bool) -> None:
+        self.restated_count += isinstance(command, ZonesRestated)
+        numbers = [command.graph] if isinstance(command, ZonesRestated) else command.graphs
+        for database in filter(None, map(self.databases.get, numbers)):
+            number = database.record.number
+            is_applied = ours and number >= 0
+            with self._unless_damaged(self._numbered(max(number, ~number))):
+                if isinstance(command, ZonesMigrated):
+                    zone_entries.finish(self.databases, database, command.rules, self.applied_index)
+                    if command.rules and not is_applied:
+                        database.head.changes = database.head.changes.with_zone_rules(command.rules)
+                        self._show_head(database)
+                    continue
+                if not is_applied:
+                    zone_entries.restate(self.databases, database, command.write_set)
+                    if number >= 0:
+                        self._show_head(database)
+                self._record([command.write_set], [number], ours=ours)
 
     def _note_job(self, command: JobsChanged | StandbyReported | LogArchived) -> None:
         directory = self.databases.directory
@@ -531,6 +565,8 @@ class Replica:
                     database.view(),
                     with_triggers=self.past_has_triggers,
                 )
+            if number in self.databases.unmigrated:
+                self.databases.note_unmigrated([database])
 
     def begin_pasts(self) -> None:
         """Restart every database's history at ``applied_index``, for a log replay on a backup."""
@@ -563,6 +599,8 @@ class Replica:
                     database.head = _adopted(root, database)
                     self._show_head(database)
             if (past := self.pasts.to_change(change.reset[0])) is not None:
+                if past.has_old_zones(change.reset[1]):
+                    self.databases.note_unmigrated([database])
                 past.retain(
                     index, self._time_ms, database.view(), with_triggers=self.past_has_triggers
                 )
@@ -666,6 +704,7 @@ class Replica:
                 else:
                     past.arrive(source, manifest.index, index)
                     past.retain(index, self._time_ms, database.view(), with_triggers=True)
+        zone_entries.note_arrival(databases, family[0], is_image=False)
 
     # ----------------------------------------------------------------- leading
 
@@ -818,6 +857,8 @@ class Replica:
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
         if self.databases.suspended:
             first["suspended"] = sorted(self.databases.suspended)
+        if self.databases.unmigrated and self.format >= formats.ZONE_OFFSETS:
+            first["unmigrated"] = sorted(self.databases.unmigrated)
         if self.pasts.lost:
             first["lost_pasts"] = sorted(self.pasts.lost)
         # Copy the keys, because a reading thread may open a graph meanwhile.
@@ -849,6 +890,10 @@ class Replica:
             self.databases.restore(DatabaseDirectory((first,)), {0: root})
         lost = meta.databases[0].get("lost_pasts", ()) if meta.databases else ()
         self.pasts.restore(self.databases.directory, lost)
+        unmigrated = meta.databases[0].get("unmigrated", ()) if meta.databases else ()
+        self.databases.unmigrated = {number: set() for number in unmigrated}
+        if meta.log_format < formats.ZONE_OFFSETS:
+            self.databases.note_unmigrated(self.databases)
         self._fragments.clear()
         self.staged.clear()
         self.restore_parts.restore(roots)

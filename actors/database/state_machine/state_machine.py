@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import NoReturn
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import Diverged, EntryFailed
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
@@ -74,6 +74,8 @@ UNHEALTHY_SECONDS = 6.0
 # The maximum number of stuck background tasks that a health report lists. The rest are only
 # counted.
 STUCK_NOTES_MAX = 10
+# The pause between two steps of a migration on an idle leader.
+_MIGRATION_PAUSE_SECONDS = 0.001
 
 
 class StateMachine:
@@ -138,6 +140,8 @@ class StateMachine:
                 state = database.state(database.recent_root())
                 state = state._replace(has_user=self._trigger_users.has_user, now=now)
                 found += [f"in {database.name}, {text}" for p in PARTS for text in p.stuck(state)]
+        if (migration := self.commands.migration) is not None:
+            found += migration.stuck()
         return found + self._findings
 
     def report_findings(self, about_indexes: list[str]) -> None:
@@ -233,7 +237,9 @@ class StateMachine:
             raise
         except Exception as error:
             self._fail_at(first if self.replica.gathers_until else entry.index, entry.index, error)
-        check = self.replica.check
+        # Releases up to 0.9.0 hashed a date-time without the offset that it gets here.
+        is_comparable = self.replica.format >= min(formats.ZONE_OFFSETS, self.replica.newest_format)
+        check = self.replica.check if is_comparable else None
         if isinstance(check, DigestAsked):
             databases = filter(None, map(self.replica.databases.get, check.databases))
             self.watch.asked(entry.index, *(d.committed() or Root.empty() for d in databases))
@@ -280,6 +286,7 @@ class StateMachine:
             self._restorer.lose()
             self.writer.stop_leading()
             self.own_writes.lose()
+            self.commands.migration = None
         if state.leader != before.leader:
             self.reading.leader_changed()
 
@@ -329,6 +336,9 @@ class StateMachine:
         if self.replica.databases.backlogged and self.starts_own_writes:
             self._backlogs.turn()
         delay, turns = self.writer.turn(), self.executor.refresher.turns
+        is_migrating = self.replica.databases.unmigrated and self.starts_own_writes
+        if is_migrating and self.commands.migrate_graphs():
+            delay = min(delay or inf, _MIGRATION_PAUSE_SECONDS)
         if turns.queues and (seconds := turns.advance(self._clock())):
             return min(delay or inf, seconds)
         return delay
@@ -342,6 +352,7 @@ class StateMachine:
         self._follow_clock()
         self._restorer.sweep(now)
         self.commands.sweep()
+        self.commands.migrate_privileges()
         self.expiry.sweep(now)
         self.writer.firer.sweep(now)
         self._compare_digests()
@@ -435,13 +446,15 @@ class StateMachine:
         elif self.writer.is_format_raised and not self.writer.is_late():
             voters = set(self.host.voters()) - set(self.host.witnesses())
             # Different releases may compute digests differently.
-            _, alike = self.host.member_formats()
+            common, alike = self.host.member_formats()
+            alike = alike and common <= self.replica.format  # not while the format is being raised
             may_ask = len(voters) > 1 and alike and not self.room.disk_refusal
             if (verdict := self.watch.verdict(voters)) is not None:
                 self.writer.propose(encode(DigestAgreed(verdict.index, verdict.digest)))
             elif may_ask and self.watch.due(self.replica.applied_index):
                 numbers = self.replica.databases.to_compare(limits.DIGEST_DATABASES_MAX)
-                self.writer.propose(encode(DigestAsked(tuple(numbers))))
+                if numbers or not self.replica.databases.unmigrated:
+                    self.writer.propose(encode(DigestAsked(tuple(numbers))))
 
     def _look_for_divergence(self) -> None:
         if (divergence := self.watch.divergence()) is not None:

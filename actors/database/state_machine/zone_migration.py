@@ -25,6 +25,7 @@ from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.base.zone_codec import installed_rules, old_zone_names
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.old_zones import has_objects, object_pages, restatement
+from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 
 __all__ = ["ZoneMigration"]
@@ -127,8 +128,13 @@ class ZoneMigration:
         for data in self._history(database):
             names |= old_zone_names(data)
             yield True
-        migrated = ZonesMigrated(installed_rules(names), (database.record.number,))
-        self._writer.propose(encode(migrated))
+        rules = installed_rules(names)
+        if rules:
+            root = database.head.fork()
+            root.changes = root.changes.with_zone_rules(rules)
+            self._set_head(database, root)
+        migrated = ZonesMigrated(rules, (database.record.number,))
+        self._writer.propose(encode(migrated), written=[database] if rules else [])
         log.info("date-times have their offsets", database=database.name)
 
     def _propose(self, database: ServerDatabase, write_set: WriteSet) -> bool:
@@ -143,16 +149,19 @@ class ZoneMigration:
         self._troubles.pop(number, None)
         written = []
         if number >= 0:  # nothing builds on the base of a branch, so it changes at the commit
-            self._replica.take_lead(database)
             root = database.head.fork()
             root.apply(write_set)
-            database.head = root
-            # No earlier fork, of a transaction or of a merge, may become the head any more.
-            database.missed = None
-            self._replica.exchange_count += 1
+            self._set_head(database, root)
             written.append(database)
         self._writer.propose(encode(ZonesRestated(number, encoded)), written=written)
         return True
+
+    def _set_head(self, database: ServerDatabase, root: Root) -> None:
+        self._replica.take_lead(database)
+        database.head = root
+        # No earlier fork, of a transaction or of a merge, may become the head any more.
+        database.missed = None
+        self._replica.exchange_count += 1
 
     def _history(self, database: ServerDatabase) -> Iterator[bytes | memoryview]:
         """Yield the encoded values of a graph's captured changes and of its past, in pieces."""

@@ -54,6 +54,7 @@ from rayft.actors.database.storage.snapshot_file import (
     typed_head,
 )
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.zone_codec import Verbatim, reading_by
 from rayft.graph.storage.digest import DIGEST_BYTES, digest, quick_digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
@@ -480,7 +481,8 @@ def read_graph_file(
     """
     reader = read_in_order(pieces)
     head = typed_head(reader, BackupHead, ONE_GRAPH)
-    root = load(reader.stream())
+    with reading_by(Verbatim.AS_STORED):
+        root = load(reader.stream())
     check_digest(root, head.digest)
     root.database = uuid_of(head.cluster_id)
     return root
@@ -488,10 +490,13 @@ def read_graph_file(
 
 def check_digest(root: Root, hashed: str) -> None:
     """Read a whole graph, and compare its digest with the one that a backup states."""
-    if digest(root).hex() != hashed:
+    if digest(root).hex() == hashed:
+        return
+    if digest(root, Verbatim.AS_RELEASED).hex() != hashed:
         raise CorruptionError(
             "its graph differs from the one that was backed up (the digests differ)"
         )
+    digest(root)  # replaces the digests that the chunks have just cached
 
 
 def read_in_order(pieces: Iterable[bytes]) -> FileReader:

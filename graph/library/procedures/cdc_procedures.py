@@ -5,8 +5,9 @@ from __future__ import annotations
 import struct
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Iterator
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
+from rayft._lazy_modules import LazyModule
 from rayft.graph.authorization.rights import Right
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import ConflictError, GraphError
@@ -19,6 +20,11 @@ from rayft.graph.values import UUID
 from rayft.graph.values.references import objects
 from rayft.graph.values.temporal.values import UTC
 from rayft.graph.values.vector import Chunk
+
+if TYPE_CHECKING:
+    from rayft.graph.storage import old_zones
+else:
+    old_zones = LazyModule("rayft.graph.storage.old_zones")
 
 __all__ = [
     "CHANGE_PROCEDURES",
@@ -123,7 +129,7 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
     rows: list[Row] = []
     database = call.budget.caller.database
     after = number if place == _AFTER_ALL else number - 1
-    for transaction, data in root.changes.transactions(after):
+    for transaction, data in _transactions(root, after):
         logged = LoggedTransaction(data, root.database)
         metadata = _metadata(root, database, logged.metadata)
         whole = metadata["captureMode"] == FULL
@@ -139,6 +145,13 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
                 rows = []
         call.budget.check()
     yield _chunk(_CHANGE, rows)
+
+
+def _transactions(root: GraphReads, after: int) -> Iterator[tuple[int, bytes]]:
+    log = root.changes
+    rules = dict(log.zone_rules)
+    for number, data in log.transactions(after):
+        yield number, old_zones.restated_change(data, rules) if number < log.old_end else data
 
 
 def _events(logged: LoggedTransaction, whole: bool) -> Iterator[dict[str, Any]]:
@@ -159,7 +172,7 @@ def _records(call: Call, arguments: Row) -> Iterator[Chunk]:
     number, place = _position(root, arguments[0] or "")
     if place != _AFTER_ALL:
         raise _invalid(arguments[0], "it names a change in the middle of a transaction")
-    for transaction, data in root.changes.transactions(number):
+    for transaction, data in _transactions(root, number):
         call.budget.check()
         yield _chunk(_RECORD, [(identifier(root, transaction), data)])
 

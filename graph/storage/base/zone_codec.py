@@ -5,14 +5,15 @@ tag  contents
 ===  ======================================================================
 0    nothing: the value is local
 1    i32 offset in seconds
-2    u16 length, name. Releases up to 0.9.0 wrote these *old values*
+2    u16 length, name. These *old values* are of releases up to 0.9.0
 3    u16 length, name, i32 offset in seconds
 4    as 1, for a fixed offset of ``pytz``, which comes back in that class
 ===  ======================================================================
 
 The local time and the offset give the instant, so the installed rules have no say in what a value
 means. They only choose the class of its zone. An old value takes its offset from the installed
-rules, or from those of ``reading_by``, and has that offset when it is encoded again.
+rules, or from those of ``reading_by``, and has that offset when it is encoded again. Only digests
+and backups keep it as it was (``Verbatim``).
 """
 
 from __future__ import annotations
@@ -23,20 +24,20 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from enum import Enum, auto
 from functools import lru_cache
 from io import BytesIO
 from typing import Any
 
 import pytz  # type: ignore[import-untyped]
 
-from rayft.graph.errors import CorruptionError, CypherArgumentError
+from rayft.graph.errors import CorruptionError
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
     UNIX_EPOCH_ORDINAL,
     PinnedZone,
     Zone,
     installed_zone,
-    named_zone,
     offset_seconds,
     pinned_zone,
     zone_name,
@@ -45,7 +46,10 @@ from rayft.graph.values.temporal.values import (
 __all__ = [
     "NAME_ALONE",
     "NAME_AND_OFFSET",
+    "RULELESS",
+    "OldZone",
     "UnknownZone",
+    "Verbatim",
     "ZoneRules",
     "installed_rules",
     "may_name_zones",
@@ -59,6 +63,8 @@ __all__ = [
 ZoneRules = Mapping[str, bytes]
 
 _NONE, _FIXED, NAME_ALONE, NAME_AND_OFFSET, _PYTZ_FIXED = range(5)
+# These zones have the offset 0 under all rules, so their names are enough.
+RULELESS = frozenset(("UTC", "Factory"))
 _PYTZ_FIXED_TYPE = type(pytz.FixedOffset(1))
 _I32 = struct.Struct("<i")
 _OFFSET = struct.Struct("<Bi")
@@ -68,13 +74,25 @@ _DATE_TIME = rb"(?s)\x0c...\0......\0\0"
 _OLD_VALUE = re.compile(_DATE_TIME + rb"\x02(.)\0(?=([!-~]{2,64}))")
 _NAMED_VALUE = re.compile(_DATE_TIME + rb"[\x02\x03].\0(?!UTC)[!-~]{2}")
 
-_given_rules: ContextVar[ZoneRules | None] = ContextVar("zone_rules", default=None)
+
+class Verbatim(Enum):
+    """The ways to decode values so that old ones are encoded without an offset again."""
+
+    AS_STORED = auto()
+    # Releases up to 0.9.0 also replaced a stored offset by that of their pytz.
+    AS_RELEASED = auto()
 
 
-class UnknownZone(PinnedZone):
-    """The zone of an old value that no rules explain. It counts as UTC, and is stored as it was."""
+class OldZone(PinnedZone):
+    """The zone of an old value that is to be encoded as it was."""
 
 
+class UnknownZone(OldZone):
+    """The zone of an old value for which no rules are installed. Its offset counts as 0."""
+
+
+_reading: ContextVar[ZoneRules | Verbatim | None] = ContextVar("zone_reading", default=None)
+_verbatim_zone = lru_cache(maxsize=1024)(OldZone)
 _unknown_zone = lru_cache(maxsize=64)(UnknownZone)
 
 
@@ -86,7 +104,7 @@ def write_zone(out: bytearray, value: Any) -> None:
     elif (name := zone_name(zone)) is None:
         tag = _PYTZ_FIXED if isinstance(zone, _PYTZ_FIXED_TYPE) else _FIXED
         out += _OFFSET.pack(tag, offset_seconds(value))
-    elif type(zone) is UnknownZone:
+    elif isinstance(zone, OldZone) or (name in RULELESS and zone is not pytz.utc):
         out += _NAME.pack(NAME_ALONE, len(name)) + name.encode()
     else:
         encoded = name.encode()
@@ -118,7 +136,10 @@ def read_zone(
     name = str(data[start:end], "utf-8")
     if tag == NAME_ALONE:
         return _old_zone(name, ordinal, ticks), end
-    return _zone_at(name, _I32.unpack_from(data, end)[0], ordinal, ticks), end + _I32.size
+    (seconds,) = _I32.unpack_from(data, end)
+    if _reading.get() is Verbatim.AS_RELEASED:
+        seconds = _offset_by_pytz(name, seconds, ordinal, ticks)
+    return _zone_at(name, seconds, ordinal, ticks), end + _I32.size
 
 
 def _zone_at(name: str, seconds: int, ordinal: int, ticks: int) -> tzinfo:
@@ -139,14 +160,24 @@ def _offset_in(zone: Zone, ordinal: int, ticks: int) -> int:
     return offset.days * 86_400 + offset.seconds
 
 
-def _old_zone(name: str, ordinal: int, ticks: int) -> tzinfo:
-    if (rules := _given_rules.get()) and name in rules:
-        seconds = _offset_in(_parsed(rules[name]), ordinal or UNIX_EPOCH_ORDINAL, ticks)
-        return _zone_at(name, seconds, ordinal, ticks)
+def _offset_by_pytz(name: str, seconds: int, ordinal: int, ticks: int) -> int:
     try:
-        return named_zone(name)
-    except CypherArgumentError:
+        instant = datetime.fromordinal(ordinal) + timedelta(0, ticks // NANOS_PER_SECOND - seconds)
+        return int(pytz.timezone(name).fromutc(instant).utcoffset().total_seconds())
+    except (KeyError, ValueError, OverflowError):
+        return seconds
+
+
+def _old_zone(name: str, ordinal: int, ticks: int) -> tzinfo:
+    reading = None if name in RULELESS else _reading.get()
+    day = ordinal or UNIX_EPOCH_ORDINAL
+    if isinstance(reading, Mapping) and name in reading:
+        return _zone_at(name, _offset_in(_parsed(reading[name]), day, ticks), ordinal, ticks)
+    if (zone := installed_zone(name)) is None:
         return _unknown_zone(name, 0)
+    if isinstance(reading, Verbatim):
+        return _verbatim_zone(name, _offset_in(zone, day, ticks))
+    return zone
 
 
 @lru_cache(maxsize=1024)
@@ -155,13 +186,13 @@ def _parsed(rules: bytes) -> Zone:
 
 
 @contextmanager
-def reading_by(rules: ZoneRules) -> Iterator[None]:
-    """Decode old values by ``rules``. No value that is decoded meanwhile may enter a cache."""
-    token = _given_rules.set(rules)
+def reading_by(rules: ZoneRules | Verbatim) -> Iterator[None]:
+    """Decode old values by ``rules``. Meanwhile, no value may enter the cache of a live graph."""
+    token = _reading.set(rules)
     try:
         yield
     finally:
-        _given_rules.reset(token)
+        _reading.reset(token)
 
 
 def installed_rules(names: Iterable[str]) -> dict[str, bytes]:
@@ -175,7 +206,8 @@ def installed_rules(names: Iterable[str]) -> dict[str, bytes]:
 
 def old_zone_names(data: bytes | memoryview) -> set[str]:
     """Search encoded values for the zones of old date-times. Other bytes may look like one."""
-    return {text[: length[0]].decode() for length, text in set(_OLD_VALUE.findall(data))}
+    names = {text[: length[0]].decode() for length, text in set(_OLD_VALUE.findall(data))}
+    return names - RULELESS
 
 
 def may_name_zones(data: bytes | memoryview) -> bool:

@@ -34,7 +34,7 @@ from rayft.graph.storage.write_set import (
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["Before", "captured", "read_capture"]
+__all__ = ["Before", "captured", "read_capture", "restated_capture"]
 
 # (node or relationship, label or type, properties) of a key constraint.
 KeyRule = tuple[str, str, tuple[str, ...]]
@@ -64,9 +64,19 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
         for info in (schema.rules_for(_names_in(root, write_set)) if schema.has_required else ())
         if info.kind == KEY
     ]
+    graph = _Capturing(root, write_set, rules).before() if not write_set.has_schema else WriteSet()
+    return _encoded(metadata, rules, graph)
+
+
+def restated_capture(data: bytes) -> bytes:
+    """Decode a write set's ``capture``, and encode it as this release does."""
+    before = read_capture(data)
+    return _encoded(before.metadata, before.keys, before.graph)
+
+
+def _encoded(metadata: list[Any], rules: Sequence[KeyRule], graph: WriteSet) -> bytes:
     flat = [[entity, label, *names] for entity, label, names in rules]
     rules_data = b"".join(map(encode_value, flat))
-    graph = _Capturing(root, write_set, rules).before() if not write_set.has_schema else WriteSet()
     return encode_value(metadata) + encode_value([len(flat)]) + rules_data + encode(graph)
 
 

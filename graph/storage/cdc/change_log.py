@@ -17,7 +17,7 @@ not mistaken for a position in this log.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -142,6 +142,9 @@ class ChangeLog:
     timelines: tuple[tuple[int, int], ...] = ()  # (first number, name), ascending
     segments: tuple[ChangeSegment, ...] = ()
     newest: tuple[bytes, ...] = ()
+    # The rules for the date-times without offsets (``old_zones.py``) before the number ``old_end``.
+    zone_rules: tuple[tuple[str, bytes], ...] = ()
+    old_end: int = 0
 
     @property
     def first(self) -> int:
@@ -165,7 +168,8 @@ class ChangeLog:
         while size > CHANGE_LOG_BYTES_MAX and dropped < len(segments) - 1:
             size -= segments[dropped].size
             dropped += 1
-        return replace(self, next=following, segments=segments[dropped:], newest=())
+        log = replace(self, next=following, segments=segments[dropped:], newest=())
+        return log if log.first < log.old_end else replace(log, zone_rules=(), old_end=0)
 
     def applied(self, write_set: WriteSet, encoded: bytes) -> ChangeLog:
         """Return the log as it is after a write set, whose bytes are ``encoded``, was applied."""
@@ -190,9 +194,16 @@ class ChangeLog:
             changed = changed.with_timeline(settings.timeline)
         return changed
 
+    def with_zone_rules(self, rules: Mapping[str, bytes]) -> ChangeLog:
+        """Return the log with rules for its present transactions. Earlier rules stay in force."""
+        if not rules or self.first == self.next:
+            return self
+        merged = {**rules, **dict(self.zone_rules)}
+        return replace(self, zone_rules=tuple(sorted(merged.items())), old_end=self.next)
+
     def interrupted(self) -> ChangeLog:
         """Return the log after uncaptured changes, which invalidate all earlier positions."""
-        return replace(self, next=self.next + 1, segments=(), newest=())
+        return ChangeLog(self.mode, self.following, self.next + 1, self.timelines)
 
     def with_timeline(self, name: int) -> ChangeLog:
         """Return the log with a new timeline, for a copy of the database that diverges."""
@@ -211,7 +222,7 @@ class ChangeLog:
 
     def without_transactions(self) -> ChangeLog:
         """Return the log with its position and no transactions, as a backup stores it."""
-        return replace(self, following="", segments=(), newest=())
+        return ChangeLog(self.mode, "", self.next, self.timelines)
 
     def transactions(self, after: int) -> Iterator[tuple[int, bytes]]:
         """Yield the number and the encoded write set of each transaction after ``after``."""
@@ -247,7 +258,8 @@ _SEGMENT = struct.Struct("<QIQ")
 def log_parts(log: ChangeLog) -> Iterator[bytes]:
     """Encode a change log for a snapshot, as one byte string for each segment."""
     timelines = [number for timeline in log.timelines for number in timeline]
-    yield encode_value([log.mode, log.following, log.next, timelines])
+    old = [dict(log.zone_rules), log.old_end] if log.zone_rules else []
+    yield encode_value([log.mode, log.following, log.next, timelines, *old])
     for segment in log.segments:
         yield _SEGMENT.pack(segment.first, segment.count, segment.size) + segment.packed
     if log.newest:
@@ -262,9 +274,12 @@ def with_part(log: ChangeLog, part: bytes) -> ChangeLog:
     ``struct.error``.
     """
     if log == ChangeLog():
-        mode, following, number, timelines = decode_value(part)
+        mode, following, number, timelines, *old = decode_value(part)
+        rules, old_end = old or ({}, 0)
         pairs = tuple(zip(timelines[::2], timelines[1::2], strict=True))
-        return ChangeLog(mode, following, number, pairs)
+        return ChangeLog(
+            mode, following, number, pairs, (), (), tuple(dict(rules).items()), old_end
+        )
     first, count, size = _SEGMENT.unpack_from(part)
     packed = part[_SEGMENT.size :]
     if count:

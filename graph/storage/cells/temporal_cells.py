@@ -21,7 +21,12 @@ from numpy.lib.stride_tricks import sliding_window_view
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value, read_value
-from rayft.graph.storage.base.zone_codec import NAME_ALONE, NAME_AND_OFFSET, UnknownZone
+from rayft.graph.storage.base.zone_codec import (
+    NAME_ALONE,
+    NAME_AND_OFFSET,
+    RULELESS,
+    OldZone,
+)
 from rayft.graph.storage.cells.heap import Heap, ObjectArray
 from rayft.graph.values.arrays import stable_order
 from rayft.graph.values.temporal.values import (
@@ -131,11 +136,11 @@ def _encoded(vector: TemporalVector) -> Bytes | None:
         return None
     zone, *others = vector.zones
     names = set(map(zone_name, vector.zones))
-    is_named = len(names) == 1 and None not in names
-    is_constant = not others and (zone is None or isinstance(zone, timezone))
+    is_named = len(names) == 1 and names.isdisjoint((None, *RULELESS))
+    is_constant = not others and (zone is None or isinstance(zone, timezone) or names <= RULELESS)
     if not (is_named or is_constant) or vector.type is TemporalType.DURATION:
         return None
-    if UnknownZone in map(type, vector.zones):
+    if any(isinstance(one, OldZone) for one in vector.zones):
         return None
     if (nulls := vector.null_mask()).all() or not is_ordinary(vector):
         return None
@@ -227,13 +232,15 @@ def _zones(
     for group, first in enumerate(firsts):
         record = records[first].tobytes()
         value, end = read_value(record, 0)
+        if isinstance(getattr(value, "tzinfo", None), OldZone):
+            return None
         has_offset = record[start] != NAME_ALONE
         if temporal_type(value) is not type or (has_offset and encode_value(value) != record[:end]):
             return None
         rows = np.flatnonzero(groups == group) if len(firsts) > 1 else slice(None)
         seconds = offset_seconds(value) or 0
         name = zone_name(value.tzinfo) if type is TemporalType.ZONED_DATETIME else None
-        rules = installed_zone(name) if name and name != "UTC" else None
+        rules = installed_zone(name) if name and name not in RULELESS else None
         cells[rows, OFFSET] = seconds
         cells[rows, ZONE] = zones.setdefault(rules or value.tzinfo, len(zones))
         if rules is None:

@@ -161,10 +161,9 @@ def named_zone(name: str) -> native.tzinfo:
         CypherArgumentError: there is no such zone.
     """
     name = name.replace(" ", "_")
-    # Other paths to a zone's file, and the placeholder Factory, are no names that drivers or
-    # earlier releases can read.
+    # Other paths to a zone's file are no names that drivers or earlier releases can read.
     key = "/".join(part for part in name.split("/") if part not in ("", "."))
-    zone = installed_zone("Etc/UTC" if key == "Factory" else key) if len(key) < 256 else None
+    zone = installed_zone(key) if len(key) < 256 else None
     if zone is None:
         raise CypherArgumentError(
             f"Unknown time zone `{name}`: use an offset such as +01:00 or a name of the IANA "

@@ -32,6 +32,7 @@ from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.actors.platform.pickled_names import BETWEEN_SERVERS as MODULES
 from rayft.actors.platform.pickled_names import loads
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.project.released.samples import samples
 from tests.system.cluster.running import eventually
 
@@ -195,7 +196,9 @@ def test_the_data_of_a_release_opens_whole(release: str, tmp_path: Path) -> None
     replica = Replica()
     replica.restore(*snapshots.read(newest))
     backup = load_backup([(HERE / release / "graph.backup").read_bytes()])
-    assert digest(replica.database.view()) == digest(backup)
+    # An image gives each date-time its offset when it is read, as the replay of a log does.
+    opened, saved = (read_snapshot(write_snapshot(r)) for r in (replica.database.view(), backup))
+    assert digest(opened) == digest(saved)
     assert [user.name for user in replica.users.all()] == ["ada"]
     kind = read_registration(replica.functions["released.kind"])
     assert (kind.python, kind.inputs) == ("3.11", (("value", "any"),))

@@ -13,8 +13,9 @@ progress, and is written atomically with the changes.
 from __future__ import annotations
 
 from datetime import timedelta
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
+from rayft._lazy_modules import LazyModule
 from rayft.actors.database.databases.directory import SYSTEM
 from rayft.actors.database.execution.context import RequestContext, client_metadata
 from rayft.actors.database.execution.database import READ_ONLY
@@ -31,6 +32,11 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.temporal.values import date_time_of
+
+if TYPE_CHECKING:
+    from rayft.graph.storage import old_zones
+else:
+    old_zones = LazyModule("rayft.graph.storage.old_zones")
 
 __all__ = ["capture", "check_not_following", "write_sets_of"]
 
@@ -128,5 +134,6 @@ def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
         write_set = decode(record) if isinstance(record, bytes) else WriteSet()
         if not write_set.capture or write_set.log_settings:
             raise CorruptionError("the data is not a valid transaction of the change log")
-        found.append((write_set, record))
+        # A source of release 0.9.0 sends date-times without offsets. This leader decides them.
+        found.append((write_set, old_zones.restated_change(record, {})))
     return found

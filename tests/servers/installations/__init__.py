@@ -1,0 +1,1 @@
+"""Servers with different installations of Python and of libraries."""

@@ -1,0 +1,278 @@
+"""Directories and backups of release 0.9.0, on servers whose rules for time zones differ.
+
+``tests/servers/installations/record.py`` says what they hold. In January 2027, Vancouver has the
+offset -08:00 by the old rules, and -07:00 by the new ones.
+"""
+
+from __future__ import annotations
+
+import json
+import tarfile
+from contextlib import contextmanager
+from dataclasses import replace
+from io import BytesIO
+from pathlib import Path
+
+import pytest
+import pytz
+from bolt_cluster import BoltCluster
+from little_cluster import LittleCluster, Server
+
+import rayft
+from rayft.actors.cli.main import main
+from rayft.actors.database.state_machine.commands import CommandQueue
+from rayft.actors.database.storage.disk import FileDisk
+from rayft.graph.storage import old_zones
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.index.range_building import entries_of
+from rayft.graph.storage.index.sort_keys import END
+from rayft.graph.values.temporal import values as temporal
+
+pytestmark = pytest.mark.extended
+
+ARCHIVE = Path(__file__).parents[4] / "servers/installations/old_zones.tar.xz"
+AT = "datetime('2027-01-15T09:00[America/Vancouver]')"
+TEXTS = {
+    "old": "2027-01-15T09:00:00-08:00[America/Vancouver]",
+    "new": "2027-01-15T09:00:00-07:00[America/Vancouver]",
+}
+FIRST = """
+MATCH (n:Event {name: 'first'})-[r]->()
+UNWIND [n.at, n.list[0], n.map.deep[0], r.since] AS at RETURN DISTINCT toString(at)
+"""
+
+
+class Site:
+    """The recorded files, and the rules that each server has: "old", "new" or "none"."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.rules = ["new"] * 3
+        self._installed = "new"
+        self._open_resource = pytz.open_resource
+
+    def install(self, rules: str) -> None:
+        self._installed = rules
+        temporal.installed_zone.cache_clear()
+        temporal.named_zone.cache_clear()
+
+    def open_resource(self, name: str):
+        if name != "America/Vancouver":
+            return self._open_resource(name)
+        return BytesIO((self.folder / f"{self._installed}.tzif").read_bytes())
+
+    def with_own_rules(self, method):
+        def call(server: Server):
+            if self.rules[server.id - 1] != self._installed:
+                self.install(self.rules[server.id - 1])
+            if not server.lives and "identity.json" in server.disk.names(""):
+                directory = json.loads(server.disk.read("identity.json"))["directory"]
+                server.identity = replace(server.identity, directory=directory)
+            return method(server)
+
+        return call
+
+    def disks(self, name: str, *rules: str) -> dict[int, FileDisk]:
+        self.rules = list(rules)
+        folders = sorted((self.folder / name).iterdir())
+        return {n: FileDisk(folder, durable=False) for n, folder in enumerate(folders, 1)}
+
+    @contextmanager
+    def opened(self, name: str, rules: str, size: int = 3):
+        """Yield a cluster whose servers all have ``rules``, and a function that queries it."""
+        disks = self.disks(name, *[rules] * size)
+        with (
+            BoltCluster(size, disks=disks, log_size_snapshot_threshold=50_000) as bolt,
+            bolt.driver(bolt.leader()) as driver,
+        ):
+
+            def ask(query: str, database: str = "diary", **parameters):
+                with driver.session(database=database) as session:
+                    return session.run(query, parameters).value()
+
+            yield bolt, ask
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch):
+    with tarfile.open(ARCHIVE) as archive:
+        archive.extraction_filter = getattr(tarfile, "data_filter", None)
+        archive.extractall(tmp_path)
+    site = Site(tmp_path)
+    monkeypatch.setattr(pytz, "open_resource", site.open_resource)
+    monkeypatch.setattr(old_zones, "_STEP_ROWS", 16)
+    for name in ("start", "run"):
+        monkeypatch.setattr(Server, name, site.with_own_rules(getattr(Server, name)))
+    site.install("new")
+    yield site
+    site.install("new")
+
+
+def migrate(cluster: LittleCluster) -> None:
+    """Wait for the migration, and check that all servers have equal graphs and exact indexes."""
+    cluster.leader()
+    cluster.pass_time(1)
+    replicas = [server.machine.replica for server in cluster.servers.values()]
+    assert cluster.pass_time(30, lambda: not any(one.databases.unmigrated for one in replicas))
+    cluster.pass_time(1)
+    assert [server.ended for server in cluster.servers.values()] == [None] * cluster.size
+    digests = set()
+    for replica in replicas:
+        roots = [one.view() for each in replica.databases for one in (each, each.base) if one]
+        digests.add(tuple(map(digest, roots)))
+        for root in roots:
+            for index in root.schema.ordered:
+                kept = root.exact_entries(index.info.name).items(b"", END)
+                assert list(kept) == list(entries_of(root, index).items(b"", END))
+    assert len(digests) == 1
+
+
+class FirstLeads(LittleCluster):
+    def settings(self, server_id: int):
+        return replace(
+            super().settings(server_id),
+            election_timeout_min_ms=750 if server_id == 1 else 1_500,
+            election_timeout_max_ms=800 if server_id == 1 else 5_000,
+        )
+
+
+def led_by(site: Site, name: str, rules: str, *others: str) -> LittleCluster:
+    """Start a cluster whose first leader has ``rules``."""
+    cluster = FirstLeads(disks=site.disks(name, rules, *others))
+    assert cluster.leader().id == 1
+    return cluster
+
+
+@pytest.mark.parametrize(("rules", "later"), [("old", "new"), ("new", "old")])
+def test_the_leader_decides_what_old_values_mean_for_ever(site, rules, later):
+    migrate(led_by(site, "whole", rules, later, "none"))
+    with site.opened("whole", later) as (bolt, ask):
+        ask("FREE MEMORY")
+    with site.opened("whole", later) as (bolt, ask):
+        meant = [TEXTS[rules]]
+        assert ask(FIRST) == ask(FIRST, "diary@draft") == meant
+        assert ask("MATCH (n:Event) MATCH (m:Event {at: n.at}) RETURN count(*)") == [43]
+        assert ask("MATCH (n {name: 'parameter'}) RETURN n.at.offset") == ["-08:00"]
+        assert ask("CALL rayft.branch.diff()", "diary@draft") == []
+        captured = ask(
+            "CALL db.cdc.earliest() YIELD id AS start CALL db.cdc.query(start) YIELD event "
+            "WITH event.state.after.properties AS p WHERE p.name = 'first' RETURN toString(p.at)"
+        )
+        assert captured == meant
+        *_, second, oldest = ask("CALL rayft.past.states() YIELD bookmark")
+        assert ask(FIRST, f"diary@{oldest}") == meant
+        logged = ask("MATCH (n {name: 'logged'}) RETURN toString(n.at)", f"diary@{second}")
+        assert logged == [TEXTS[rules].replace("09:00", "09:05")]
+        ask("CREATE BRANCH early FROM diary AS OF $oldest", oldest=oldest)
+        ask("RESET DATABASE diary TO $oldest", oldest=oldest)
+        bolt.do(lambda: migrate(bolt.cluster))
+        assert ask(FIRST) == ask(FIRST, "diary@early") == meant
+        (condition,) = bolt.cluster.servers[2].machine.replica.users.roles["planner"].conditions
+        assert [temporal.temporal_text(condition.value)] == meant
+        ask(f"REVOKE TRAVERSE ON GRAPH * FOR (n:Event) WHERE n.at = {AT} FROM planner")
+        assert ask("SHOW ROLE planner PRIVILEGES") == []
+
+
+def test_the_servers_that_died_start_again(site):
+    with site.opened("died", "new") as (bolt, ask):
+        bolt.do(lambda: migrate(bolt.cluster))
+        assert ask(FIRST) == []
+        assert ask("MATCH (n:Event) MATCH (m:Event {at: n.at}) RETURN count(*)") == [42]
+        assert ask(FIRST, "diary@draft") == [TEXTS["new"]]
+
+
+def test_a_duplicate_is_kept_and_reported(site):
+    with site.opened("duplicate", "new", 1) as (bolt, ask):
+        cluster = bolt.cluster
+        bolt.do(lambda: migrate(cluster))
+        assert ask(f"MERGE (n:Event {{at: {AT}}}) RETURN id(n)", "neo4j") == [0, 1]
+        notes = cluster.servers[1].machine.stuck
+        assert bolt.do(lambda: cluster.pass_time(10, lambda: "0, 1" in str(notes()))), notes()
+
+
+def test_a_graph_that_waits_for_its_migration_has_exact_indexes_and_sound_backups(
+    site, monkeypatch
+):
+    monkeypatch.setattr(CommandQueue, "migrate_graphs", lambda _: False)
+    with (
+        site.opened("whole", "new") as (bolt, ask),
+        rayft.connect(f"bolt://{bolt.address()}") as db,
+    ):
+        assert ask(f"MERGE (n:Event {{at: {AT}}}) RETURN n.name") == ["first"]
+        for name in ("own.backup", "own/"):
+            db.backup(f"{site.folder}/{name}")
+    site.install("old")
+    for name in ("own.backup", "own", "diary.backup", "backups"):
+        with pytest.raises(SystemExit, match=r"^0$"):
+            main(["backup", "--verify", str(site.folder / name)])
+
+
+def test_a_new_leader_completes_the_migration(site):
+    cluster = led_by(site, "whole", "old", "old", "old")
+    first = cluster.servers[1]
+    assert cluster.pass_time(5, lambda: first.machine.replica.restated_count)
+    assert first.machine.replica.databases.unmigrated
+    first.die()
+    cluster.leader()
+    site.rules[0] = "new"
+    first.start()
+    migrate(cluster)
+    with site.opened("whole", "new") as (_, ask):
+        assert ask(FIRST) == ask(FIRST, "diary@draft") == [TEXTS["old"]]
+
+
+def test_a_leader_that_lacks_a_zone_says_so_and_loses_nothing(site):
+    with site.opened("whole", "none") as (bolt, ask):
+        notes = bolt.cluster.servers[bolt.leader()].machine.stuck
+        wanted = "the leader lacks the zone America/Vancouver"
+        assert bolt.do(lambda: bolt.cluster.pass_time(10, lambda: wanted in str(notes())))
+        ask("FREE MEMORY")
+    with site.opened("whole", "old") as (bolt, ask):
+        bolt.do(lambda: migrate(bolt.cluster))
+        assert ask("MATCH (n {name: 'logged'}) RETURN n.at.offset") == ["-08:00"]
+    with site.opened("whole", "none") as (bolt, ask):
+        assert ask(FIRST) == [TEXTS["old"]]
+        (at,) = ask("MATCH (n {name: 'first'}) RETURN n.at + duration('P1D')")
+        assert at.to_native().isoformat() == "2027-01-16T09:00:00-08:00"
+
+
+@pytest.mark.parametrize("backup", ["diary.backup", "backups/*.backup"])
+def test_a_restored_backup_is_migrated(site, backup):
+    (site.folder / "empty/server_1").mkdir(parents=True)
+    with site.opened("empty", "new", 1) as (bolt, ask):
+        with rayft.connect(f"bolt://{bolt.address()}") as db:
+            db.restore(next(site.folder.glob(backup)))
+        assert ask(f"MATCH (n:Event {{at: {AT}}}) RETURN n.name") == ["first"]
+        bolt.do(lambda: migrate(bolt.cluster))
+    with site.opened("empty", "old", 1) as (bolt, ask):
+        assert ask(FIRST) == [TEXTS["new"]]
+        bolt.do(lambda: migrate(bolt.cluster))
+
+
+def test_what_readers_see_after_the_rules_have_changed(site):
+    (site.folder / "empty/server_1").mkdir(parents=True)
+    with site.opened("empty", "old", 1) as (_, ask):
+        ask("CREATE DATABASE diary", "system")
+        ask("CREATE INDEX FOR (n:Event) ON (n.at)")
+        ask(f"UNWIND range(0, 99) AS i CREATE (:Event {{i: i, at: {AT} + duration({{days: i}})}})")
+        ask("FREE MEMORY")
+        instants = ask("MATCH (n) RETURN n.at.epochSeconds")
+    with site.opened("empty", "new", 1) as (_, ask):
+        received = ask("MATCH (n) RETURN n.at")
+        assert [at.to_native().timestamp() for at in received] == instants
+        assert {at.tzinfo.zone for at in received} == {"America/Vancouver"}
+        for same in (
+            "n.at",
+            "datetime(n.at)",
+            "datetime(toString(n.at))",
+            "datetime({datetime: n.at, timezone: 'Z'})",
+            "n.at + duration('P1D') - duration('PT24H')",
+            "n.at + duration.inSeconds(n.at, datetime({epochSeconds: n.at.epochSeconds}))",
+        ):
+            assert ask(f"MATCH (n) RETURN ({same}).epochSeconds") == instants, same
+        assert ask(f"MATCH (n:Event {{at: datetime('{TEXTS['old']}')}}) RETURN n.at.hour") == [9]
+        for update, text in (
+            ("datetime({datetime: n.at})", TEXTS["new"].replace("09:", "10:")),
+            ("datetime({datetime: localdatetime(n.at), timezone: n.at.timezone})", TEXTS["new"]),
+        ):
+            assert ask(f"MATCH (n {{i: 0}}) RETURN toString({update})") == [text]
