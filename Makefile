@@ -6,7 +6,7 @@ PYTHON ?= python
 SECONDS ?= 60
 
 # What a release must pass besides .ci/run, the quickest first. Each is a target of its own, too.
-RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life \
+RELEASE_CHECKS = fuzz-bolt fuzz tck drawn writes restricted simulate life installations \
 	conformance macos regression mutations slow lowest-ray-up
 
 .PHONY: help verify lint fix reference site test release-check release libraries referee nemesis \
@@ -71,6 +71,9 @@ libraries:
 	npm install --silent --prefix $(LIBRARIES) @neo4j/graphql@7 graphql@16 neo4j-driver@5
 	! command -v mvn || mvn -q -B -f tests/system/cluster/libraries/pom.xml \
 		dependency:copy-dependencies -DoutputDirectory=$(LIBRARIES)/java
+
+installations:  ## a seeded history on three servers with different installations, from seed FIRST
+	.ci/installations build/installations $(FIRST)
 
 drawn: SECONDS = 600
 drawn:  ## compare answers under drawn thresholds and states of the storage, for SECONDS from seed FIRST

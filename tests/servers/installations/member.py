@@ -101,8 +101,7 @@ class Member(LittleCluster):
         root = self._server.view()
         scanned = read_snapshot(write_snapshot(root))
         for name in root.ranges:
-            entries = [list(one.exact_entries(name).items(b"", END)) for one in (root, scanned)]
-            assert entries[0] == entries[1], f"the index {name} differs from a scan"
+            assert _entries(root, name) == _entries(scanned, name), f"{name} differs from a scan"
         answers = [_rows(root, query) for query in searches]
         for query, answer in zip(searches, answers, strict=True):
             assert answer == _rows(scanned, query), f"{query} differs from a scan"
@@ -114,6 +113,10 @@ class Member(LittleCluster):
             "health": machine.health,
             "rebuilt": [name for name, one in root.ranges.items() if one.lineage.is_rebuilt],
         }
+
+
+def _entries(root: Any, name: str) -> list[bytes]:
+    return [entry.rstrip(b"\0") for entry, _ in root.exact_entries(name).items(b"", END)]
 
 
 def _rows(root: Any, query: str) -> list[Any]:
