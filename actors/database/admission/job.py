@@ -43,6 +43,14 @@ class Owner(Protocol):
     def aborted(self) -> object:
         """None as long as somebody waits for the transaction."""
 
+    @property
+    def peak_bytes(self) -> int:
+        """The most memory that the transaction's statement has held."""
+
+    @property
+    def blocks_others(self) -> bool:
+        """Whether other transactions wait for this one. It must take no mutex."""
+
 
 @dataclass(slots=True, eq=False)
 class Job(Generic[Work]):
@@ -60,6 +68,10 @@ class Job(Generic[Work]):
     queued_at: float = 0.0
     number: int = 0  # rises in the order of arrival
     prepaid: float = 0.0  # the seconds that its tenant was charged when the job was taken
+
+    @property
+    def blocks_others(self) -> bool:
+        return self.owner is not None and self.owner.blocks_others
 
     def is_abandoned(self, now: float) -> bool:
         """Whether the job's client has gone, or its timeout has passed."""

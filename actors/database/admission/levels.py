@@ -9,6 +9,7 @@ text that is new gets the level of its tenant's last new texts.
 
 A prediction may be wrong, since parameters differ. So now and then a statement that is predicted to
 be long gets a *trial* of one slice all the same. A text that comes seldom gets one each time.
+Beyond that slice, ``places.py`` lets a short statement pass the long ones of its predicted level.
 """
 
 from __future__ import annotations

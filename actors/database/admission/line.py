@@ -12,7 +12,9 @@ served, and none is abandoned. The line is then *steady*, and goes back to the o
 That order also holds until the first counts are in, or a job is abandoned. Most lines come from a
 short pause of the server, and serving the newest first would only make their longest wait longer.
 
-Whatever the order, a few of the turns go to the oldest job, so no patient client waits for ever.
+Whatever the order and the ranks, some turns go to the oldest job, so no patient client waits for
+ever. It gets more of them where they are not wasted: in a steady line, and once it has waited far
+longer than any client that gave up.
 """
 
 from __future__ import annotations
@@ -25,7 +27,7 @@ from math import inf
 from operator import attrgetter
 from typing import Generic, TypeVar
 
-from rayft.actors.database.admission.job import FINISHING, Job
+from rayft.actors.database.admission.job import FINISHING, Job, rank_after
 
 __all__ = ["STANDING_SECONDS", "Line", "is_steady"]
 
@@ -35,6 +37,8 @@ STANDING_SECONDS = 0.1
 # In a standing line, one of this many turns goes to the oldest job. If clients are impatient, that
 # is the part of the processor's time that is wasted.
 OLDEST_TURNS = 16
+# The same for a job whose client is known to be patient.
+PATIENT_TURNS = 3
 # Arrivals and services are compared over a window of at least this time and this many services.
 WINDOW_SECONDS = 1.0
 WINDOW_SERVED_MIN = 4
@@ -50,11 +54,27 @@ def is_steady(growth: int, served: int) -> bool:
 
 
 class Line(Generic[Work]):
-    """The waiting jobs of one tenant. Not thread-safe."""
+    """The waiting jobs of one tenant. Not thread-safe.
 
-    __slots__ = ("_count", "_is_steady", "_ranks", "_turns", "_window", "_window_served")
+    Args:
+        has_long_jobs: open transactions go first only while clients give up. A client that stays in
+            one transaction would otherwise take seconds from the others.
+    """
 
-    def __init__(self) -> None:
+    __slots__ = (
+        "_count",
+        "_has_long_jobs",
+        "_is_steady",
+        "_patience",
+        "_ranks",
+        "_turns",
+        "_window",
+        "_window_served",
+    )
+
+    def __init__(self, *, has_long_jobs: bool = False) -> None:
+        self._has_long_jobs = has_long_jobs
+        self._patience = 0.0  # the longest wait of an abandoned job since the line was empty
         self._ranks: dict[int, deque[Job[Work]]] = {}  # none is empty; the oldest job is first
         self._count = 0
         self._turns = 0  # since the oldest job last had one
@@ -73,6 +93,11 @@ class Line(Generic[Work]):
         """When the oldest job was queued; ``inf`` if there is none."""
         return min([jobs[0].queued_at for jobs in self._ranks.values()], default=inf)
 
+    @property
+    def is_unsteady(self) -> bool:
+        """Whether the line is known to grow, to shrink, or to lose clients."""
+        return self._is_steady is False
+
     def is_surging(self, now: float) -> bool:
         """Whether the line stands, and is not known to be steady."""
         return not self._is_steady and now - self.waits_since >= STANDING_SECONDS
@@ -81,6 +106,7 @@ class Line(Generic[Work]):
         """Add a job whose ``queued_at`` is set."""
         if not self._count:
             self._is_steady, self._window, self._window_served = None, (job.queued_at, 0), 0
+            self._patience = 0.0
         self._count += 1
         if (jobs := self._ranks.get(job.rank)) is None:
             self._ranks[job.rank] = deque((job,))
@@ -89,24 +115,36 @@ class Line(Generic[Work]):
         else:
             insort(jobs, job, key=_QUEUED_AT)
 
-    def take(self, now: float) -> Job[Work]:
+    def take(self, now: float, in_service: int = 0) -> Job[Work]:
         """Remove and return the next job. The line must not be empty.
 
-        An abandoned job is returned like any other, since somebody must answer it.
+        An abandoned job is returned like any other, since somebody must answer it. ``in_service``
+        is the number of taken jobs that still run, which count towards the line's length.
         """
         ranks = self._ranks
         oldest, jobs = min(ranks.values(), key=_first_queued_at), ranks[max(ranks)]
         if oldest[0].is_abandoned(now):
-            self._note_abandoned(now)
+            self._note_abandoned(oldest[0], now)
             return self._pop(oldest)
         if now - oldest[0].queued_at < STANDING_SECONDS:
             return self._pop(jobs if jobs[0].rank >= FINISHING else oldest)
-        self._count_service(now)
-        self._turns = (self._turns + 1) % OLDEST_TURNS
-        if not self._turns:
+        self._count_service(now, self._count + in_service)
+        self._turns += 1
+        if self._turns >= self._oldest_turns(now - oldest[0].queued_at, jobs[0].rank):
+            self._turns = 0
             return self._pop(oldest)
         is_late = now - jobs[0].queued_at >= STANDING_SECONDS
-        return self._pop(jobs, newest=is_late and self._is_steady is False)
+        return self._pop(jobs, newest=is_late and self.is_unsteady)
+
+    def _oldest_turns(self, wait_seconds: float, highest_rank: int) -> int:
+        """One of how many turns goes to the oldest job, which has waited for ``wait_seconds``."""
+        if highest_rank >= FINISHING:
+            return OLDEST_TURNS
+        is_unfair = highest_rank >= rank_after(1) and not self._patience
+        if self._has_long_jobs and (self._is_steady or is_unfair):
+            return 1
+        is_patient = self._is_steady or 0 < 2 * self._patience < wait_seconds
+        return PATIENT_TURNS if is_patient else OLDEST_TURNS
 
     def remove(self, chosen: Callable[[Job[Work]], bool], now: float) -> list[Job[Work]]:
         """Remove and return the chosen jobs, which will not be served."""
@@ -119,7 +157,7 @@ class Line(Generic[Work]):
                 del self._ranks[rank]
         if removed:
             self._count -= len(removed)
-            self._note_abandoned(now)
+            self._note_abandoned(min(removed, key=_QUEUED_AT), now)
         return removed
 
     def discard(self, job: Job[Work]) -> None:
@@ -136,15 +174,16 @@ class Line(Generic[Work]):
         self._count -= 1
         return job
 
-    def _note_abandoned(self, now: float) -> None:
+    def _note_abandoned(self, job: Job[Work], now: float) -> None:
+        self._patience = max(self._patience, now - job.queued_at)
         self._is_steady, self._window, self._window_served = False, (now, self._count), 0
 
-    def _count_service(self, now: float) -> None:
+    def _count_service(self, now: float, count: int) -> None:
         (began, length), served = self._window, self._window_served + 1
         self._window_served = served
         if now - began >= WINDOW_SECONDS and served >= WINDOW_SERVED_MIN:
-            self._is_steady = is_steady(self._count - length, served)
-            self._window, self._window_served = (now, self._count), 0
+            self._is_steady = is_steady(count - length, served)
+            self._window, self._window_served = (now, count), 0
 
 
 def _first_queued_at(jobs: deque[Job[Work]]) -> float:

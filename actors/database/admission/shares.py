@@ -52,8 +52,10 @@ class Share(Generic[Leaf]):
         self.floor = 0.0  # the highest ``used`` at which a child was chosen
         self.cost = FIRST_COST_SECONDS  # the mean cost of a job, where ``FairQueue`` uses the tree
 
-    def charge(self, seconds: float) -> None:
-        """Count processor time for this share and those above it."""
+    def charge(self, seconds: float, own_seconds_max: float = inf) -> None:
+        """Count processor time for the shares above this one, and up to a limit for itself."""
+        if seconds > own_seconds_max:
+            self.used -= seconds - own_seconds_max
         share = self
         while share.parent is not None:
             share.used += seconds

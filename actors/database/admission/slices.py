@@ -1,9 +1,8 @@
 """Decides which long job gets the next time slice, and which ones may begin at all.
 
-Each level of each tenant (``levels.py``) has a share of the time (``shares.py``), a few *places*,
-and a line of jobs that wait for one (``line.py``). The jobs that have a place take slices in turn.
-So short statements pass long ones, and long ones still get their share. While a line surges, its
-level has only one place, because one job that ends in time is worth more than four that are late.
+Each level of each tenant (``levels.py``) has a share of the time (``shares.py``), which it divides
+among its jobs (``places.py``). So short statements pass long ones, and long ones still get their
+share.
 
 ::
 
@@ -12,66 +11,48 @@ level has only one place, because one job that ends in time is worth more than f
                  +-- is promoted -+  +-> sleeps, without a place
                  +------------------------- computes again -+
 
-A job takes a thread only when it first gets a place. It is *promoted* when it has used more time
-than its level allows, and then waits in the next level's line, before the jobs that have not begun.
+A job takes a thread only with its first slice. It is *promoted* when it has used more time than its
+level allows, and then waits in the next level's line.
+
+A job is *urgent* if other work waits for it, or if it is the server's own. Urgent jobs have levels
+of their own, in which each has a place, and nothing is predicted about them.
 """
 
 from __future__ import annotations
 
-from collections import Counter, deque
-from dataclasses import field
+from collections import Counter
 from math import inf
 from typing import Generic, TypeVar
 
-from rayft._dataclasses import dataclass
-from rayft.actors.database.admission.job import FINISHING, NOBODY, Job, Tenant
-from rayft.actors.database.admission.levels import (
-    TRIAL_PAUSE_SECONDS,
-    History,
-    Predictions,
-    Run,
-    level_of,
-)
-from rayft.actors.database.admission.line import Line
+from rayft.actors.database.admission.job import FINISHING, NOBODY, Tenant
+from rayft.actors.database.admission.levels import TRIAL_PAUSE_SECONDS, Predictions, level_of
+from rayft.actors.database.admission.places import LongJob, Places
 from rayft.actors.database.admission.shares import FairQueue, Share, Shares
 
-__all__ = ["THREADS_MAX", "LongJob", "Slices"]
+__all__ = ["THREADS_MAX", "Slices"]
 
 Work = TypeVar("Work")
 
-PLACES = 4
 # The limit on jobs that have begun, each of which has a thread. Only jobs that sleep come near it.
 # A tenant may have this many times the threads that are left, so some are always left for others.
 THREADS_MAX = 512
 THREADS_PER_FREE_THREAD = 4
-# A tenant that has this many threads gets no trials, since a job keeps its thread after a trial.
+# A job keeps its thread after a trial. So a tenant that has this many threads gets no trials for a
+# level that has this weight (``Places.weight``).
 TRIAL_THREADS_MAX = 12
-
-
-@dataclass(slots=True, eq=False)
-class LongJob(Job[Work]):
-    """A job that runs in slices. Only ``Slices`` changes these fields."""
-
-    level: int = 0
-    used: float = 0.0  # its processor seconds so far
-    has_begun: bool = False
-    is_asleep: bool = False
-    share: Share[_Level[Work]] | None = None  # set while it waits in a line, or has a place
-    run: Run = field(default_factory=Run)
-    trial: History | None = None  # set during a trial: the history that has allowed it
-
-
-@dataclass(slots=True)
-class _Level(Generic[Work]):
-    line: Line[Work] = field(default_factory=Line)
-    placed: deque[LongJob[Work]] = field(default_factory=deque)  # the first has the next slice
+TRIAL_WEIGHT_MAX = 48
+# A tenant that has this many threads begins jobs only in places, so that some are left for those.
+PASSING_THREADS_MAX = 256
+# A level pays at most this for one slice, and its tenant the rest. Otherwise all its jobs would
+# wait for as long as one of them has been in a call that cannot be interrupted.
+LEVEL_CHARGE_SECONDS_MAX = 0.05
 
 
 class Slices(Generic[Work]):
     """The long jobs of one process. Not thread-safe."""
 
     def __init__(self) -> None:
-        self._shares: Shares[_Level[Work]] = Shares(_Level)
+        self._shares: Shares[Places[Work]] = Shares(Places)
         self._predictions = Predictions()
         self._threads: Counter[Tenant] = Counter()
         self._thread_count = 0
@@ -96,7 +77,7 @@ class Slices(Generic[Work]):
         times = [level.line.waits_since for level in self._levels()]
         return min([*times, self._threadless.waits_since], default=inf)
 
-    def _levels(self) -> list[_Level[Work]]:
+    def _levels(self) -> list[Places[Work]]:
         return [share.leaf for share in self._shares.with_work()]
 
     def add(self, job: LongJob[Work], now: float) -> None:
@@ -108,12 +89,16 @@ class Slices(Generic[Work]):
         while not self._abandoned:
             if (share := self._shares.next()) is None:
                 return None
-            line, placed = share.leaf.line, share.leaf.placed
-            if not line or (placed and len(placed) >= _places(share.leaf, now)):
-                return placed[0]
-            job = line.take(now)
-            assert isinstance(job, LongJob), "``add`` takes no others"
-            self._admit(job, share, now)
+            if (job := share.leaf.call(now)) is not None:
+                self._admit(job, share, now)
+                continue
+            tenant = share.leaf.placed[0].tenant
+            may_begin = self._threads[tenant] < PASSING_THREADS_MAX and self._has_thread(tenant)
+            job = share.leaf.next(may_begin=may_begin)
+            if not job.has_begun:
+                job.run.level = job.level
+                self._begin(job)
+            return job
         job = next(iter(self._abandoned))
         self._begin(job)
         return job
@@ -126,16 +111,15 @@ class Slices(Generic[Work]):
             job.run.level = level
             if not job.is_abandoned(now):  # such a job may not even have been given a prediction
                 self._predictions.add(job.tenant, job.statement, job.run)
-        (share or self._shares.at((*job.tenant, job.level))).charge(seconds)
+        (share or self._share_of(job, job.level)).charge(seconds, LEVEL_CHARGE_SECONDS_MAX)
         if share is None:
             # An abandoned job that does not end at once must not keep the others waiting.
             if ends_slice and job in self._abandoned:
                 self.sleep(job)
-        elif job in (placed := share.leaf.placed):
-            if level > job.level:
-                self._promote(job, now)
-            elif ends_slice and placed[0] is job:
-                placed.rotate(-1)
+            return
+        share.leaf.charge(job, seconds, ends_slice=ends_slice)
+        if level > job.level:
+            self._promote(job, now)
 
     def sleep(self, job: LongJob[Work]) -> None:
         """Take the place from a job that does not compute. It goes on without slices."""
@@ -150,11 +134,16 @@ class Slices(Generic[Work]):
 
     def end(self, job: LongJob[Work], seconds: float, now: float) -> None:
         """Forget a job that has ended, after ``seconds`` more of processor time."""
+        share = job.share
+        if share is not None:
+            share.leaf.charge(job, seconds, ends_slice=True)
         self._leave(job)
         self.charge(job, seconds, now, ends_slice=False)
         if not job.is_abandoned(now):  # or else it might have gone on for long
             job.run.level = level_of(job.used)
             self._predictions.add(job.tenant, job.statement, job.run)
+            if share is not None:
+                share.leaf.note_end(job)
         if job.trial is not None:
             job.trial.trial_at = -inf
         self._thread_count -= 1
@@ -166,52 +155,65 @@ class Slices(Generic[Work]):
             self._queue(other, other.level)
 
     def sweep(self, now: float) -> None:
-        """Let all abandoned jobs that wait go first."""
-
-        def is_abandoned(job: Job[Work]) -> bool:
-            return job.is_abandoned(now)
-
-        found = self._threadless.remove(is_abandoned, now)
+        """Let all abandoned jobs that wait go first, and find those that have become urgent."""
+        removed = self._threadless.remove(
+            lambda job: job.is_abandoned(now) or job.blocks_others, now
+        )
         for share in self._shares.with_work():
-            found += share.leaf.line.remove(is_abandoned, now)
+            removed += share.leaf.remove_abandoned(now)
+            removed += [job for job in share.leaf if not job.is_urgent and job.blocks_others]
             _deactivate_if_idle(share)
-        for job in found:
+        for job in removed:
             assert isinstance(job, LongJob), "``add`` takes no others"
-            job.share, self._abandoned[job] = None, None
+            self._leave(job)
+            if job.is_abandoned(now):
+                self._abandoned[job] = None
+            else:
+                self._queue(job, level_of(job.used))
+
+    def _share_of(self, job: LongJob[Work], level: int) -> Share[Places[Work]]:
+        return self._shares.at((*job.tenant, (level, job.is_urgent)))
 
     def _queue(self, job: LongJob[Work], level: int) -> None:
-        share = job.share = self._shares.at((*job.tenant, level))
-        job.level = level
-        share.leaf.line.put(job)
+        job.is_urgent = job.is_urgent or job.tenant is NOBODY or job.blocks_others
+        job.level = level_of(job.used) if job.is_urgent else level
+        share = job.share = self._share_of(job, job.level)
+        share.leaf.put(job)
         share.activate()
 
-    def _admit(self, job: LongJob[Work], share: Share[_Level[Work]], now: float) -> None:
+    def _admit(self, job: LongJob[Work], share: Share[Places[Work]], now: float) -> None:
         """Give a place to a job that was taken from its line, or send it to wait elsewhere."""
         job.share = None
         if job.is_abandoned(now):
             self._abandoned[job] = None
-        elif job.has_begun or self._may_begin(job, now):
+        elif job.has_begun or job.is_urgent or self._may_begin(job, now):
             job.share = share
-            share.leaf.placed.appendleft(job)
+            share.leaf.placed.append(job)
             self._begin(job)
         _deactivate_if_idle(share)
 
     def _may_begin(self, job: LongJob[Work], now: float) -> bool:
         """Whether a job may begin on its level. If not, it is put where it has to wait."""
-        threads, free = self._threads[job.tenant], THREADS_MAX - self._thread_count
-        if threads >= THREADS_PER_FREE_THREAD * free and job.tenant is not NOBODY:
+        if not self._has_thread(job.tenant):
             self._threadless.put(job, job.queued_at)
             return False
         if not job.statement:
             return True
         history = self._predictions.history(job.tenant, job.statement)
         if (level := history.level) > job.level:
-            if job.level or now < history.trial_at or threads >= TRIAL_THREADS_MAX:
+            if job.level or now < history.trial_at or not self._has_room_for_trial(job, level):
                 self._queue(job, level)
                 return False
             job.trial, history.trial_at = history, now + TRIAL_PAUSE_SECONDS
         job.run.level = level
         return True
+
+    def _has_room_for_trial(self, job: LongJob[Work], level: int) -> bool:
+        has_few_threads = self._threads[job.tenant] < TRIAL_THREADS_MAX
+        return has_few_threads or self._share_of(job, level).leaf.weight < TRIAL_WEIGHT_MAX
+
+    def _has_thread(self, tenant: Tenant) -> bool:
+        return self._threads[tenant] < THREADS_PER_FREE_THREAD * (THREADS_MAX - self._thread_count)
 
     def _begin(self, job: LongJob[Work]) -> None:
         if not job.has_begun:
@@ -229,21 +231,11 @@ class Slices(Generic[Work]):
     def _leave(self, job: LongJob[Work]) -> None:
         share, job.share = job.share, None
         self._abandoned.pop(job, None)
-        if share is None:
-            return
-        if job in share.leaf.placed:
-            share.leaf.placed.remove(job)
-        else:
-            share.leaf.line.discard(job)
-        _deactivate_if_idle(share)
+        if share is not None:
+            share.leaf.discard(job)
+            _deactivate_if_idle(share)
 
 
-def _places(level: _Level[Work], now: float) -> float:
-    if level.placed[0].tenant is NOBODY:  # its jobs are few, and no client gives them up
-        return inf
-    return 1 if level.line.is_surging(now) else PLACES
-
-
-def _deactivate_if_idle(share: Share[_Level[Work]]) -> None:
-    if not (share.leaf.line or share.leaf.placed):
+def _deactivate_if_idle(share: Share[Places[Work]]) -> None:
+    if not share.leaf:
         share.deactivate()

@@ -89,6 +89,7 @@ class OpenTransaction(Struct, eq=False):
     # The transaction has read a file, or called a user's function.
     has_outside_effects: bool = False
     is_batched: bool = False  # the statement is a CALL IN TRANSACTIONS, which cannot be retried
+    has_turn: bool = False  # its first statement was given a turn (``isolation/turns.py``)
     commit_refreshes: int = 0  # how often its COMMIT has met a conflict
     bound: Bound | None = None  # the binding of the first statement
     # The rights used so far, which COMMIT checks again if ``bound`` is outdated.
@@ -110,6 +111,11 @@ class OpenTransaction(Struct, eq=False):
     @property
     def idle_since(self) -> float:
         return self.used_at if self.running is None else inf
+
+    @property
+    def blocks_others(self) -> bool:
+        """Whether other transactions wait for this one's turn or locks."""
+        return (self.has_turn and not self.statements) or self.database.locks.blocks_others(self)
 
     @property
     def database_name(self) -> str:

@@ -29,7 +29,8 @@ from rayft._dataclasses import dataclass
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.logs import new_thread
 from rayft.actors.database.admission.levels import SLICE_SECONDS
-from rayft.actors.database.admission.slices import LongJob, Slices
+from rayft.actors.database.admission.places import LongJob
+from rayft.actors.database.admission.slices import Slices
 from rayft.actors.database.admission.usage import Usage
 from rayft.actors.database.execution.runtime import Load, QueryTask, Task
 

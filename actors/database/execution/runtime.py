@@ -10,7 +10,7 @@ from typing import Any, NamedTuple, Protocol
 
 from rayft._dataclasses import dataclass
 from rayft.actors.base.clock import server_clock
-from rayft.actors.database.admission.slices import LongJob
+from rayft.actors.database.admission.places import LongJob
 from rayft.actors.database.admission.usage import Usage
 from rayft.actors.database.execution.spill_files import SpillFiles
 from rayft.actors.platform.process_memory import ProcessMemory

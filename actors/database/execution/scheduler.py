@@ -112,9 +112,20 @@ class Scheduler:
             self._is_due = True
             self._run_short(lambda: None)
 
-    def long(self, work: Callable[[RequestContext], Reply | None], context: RequestContext) -> None:
-        """Run ``work`` in a query thread, without the transaction's mutex, and send its reply."""
-        self._run_long(job_of(QueryTask, partial(self._long, work, context), context))
+    def long(
+        self,
+        work: Callable[[RequestContext], Reply | None],
+        context: RequestContext,
+        *,
+        is_urgent: bool = False,
+    ) -> None:
+        """Run ``work`` in a query thread, without the transaction's mutex, and send its reply.
+
+        Work that ``is_urgent`` waits for no place, so the caller must limit its amount.
+        """
+        task = job_of(QueryTask, partial(self._long, work, context), context)
+        task.is_urgent = is_urgent
+        self._run_long(task)
 
     def backlog(self) -> tuple[int, float]:
         """The number of requests in the short lane's backlog, and when the oldest was queued."""

@@ -2,7 +2,8 @@
 
 No time passes within a simulated statement. So a statement that ends with ``// long 40`` or
 ``// short 4`` is taken to need that many milliseconds, in a query thread or in the server loop. The
-product's own admission control decides the order, as it does for real threads and lanes.
+product's own admission control decides the order, as it does for real threads and lanes. With
+``$ms`` in place of the number, that parameter has it.
 """
 
 from __future__ import annotations
@@ -12,9 +13,12 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from rayft.actors.database.admission.levels import SLICE_SECONDS
-from rayft.actors.database.admission.slices import LongJob, Slices
+from rayft.actors.database.admission.places import LongJob
+from rayft.actors.database.admission.slices import Slices
 from rayft.actors.database.execution.runtime import Load, QueryTask, Task
+from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.server.mailbox import Finish, Lane
+from rayft.bolt.records import decode_parameters
 from tests.servers.simulation.world import US
 
 if TYPE_CHECKING:
@@ -22,13 +26,17 @@ if TYPE_CHECKING:
 
 __all__ = ["CountedWork"]
 
-_STATED = re.compile(r"// (long|short) (\d+)$")
+_STATED = re.compile(r"// (long|short) (\d+|\$ms)$")
 
 
 def _seconds(request: Any, lane: str) -> float:
     statement = getattr(request, "statement", None)
-    found = statement and _STATED.search(statement.query)
-    return int(found[2]) / 1000 if found and found[1] == lane else 0.0
+    stated = statement and _STATED.search(statement.query)
+    if not (statement and stated and stated[1] == lane):
+        return 0.0
+    if stated[2].isdigit():
+        return int(stated[2]) / 1000
+    return int(decode_parameters(statement.parameters, DIALECTS[statement.dialect])["ms"]) / 1000
 
 
 class CountedWork:
@@ -72,6 +80,7 @@ class CountedWork:
             return by_database(contexts, batch)
 
         executor.set_up, writer._by_database = counted_set_up, counted_batch  # type: ignore[method-assign,assignment]
+        writer.long_writes.expects_long = lambda context: _seconds(context.request, "long") > 0  # type: ignore[method-assign]
         executor.scheduler._clock = writer._clock = self._clock_in_step
 
     def _clock_in_step(self) -> float:

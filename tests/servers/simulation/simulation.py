@@ -39,6 +39,7 @@ from tests.servers.simulation.gateway import SimulatedGateway
 from tests.servers.simulation.host import Host
 from tests.servers.simulation.load import check_load
 from tests.servers.simulation.loop import SimulatedLoop
+from tests.servers.simulation.mixes import MIXES, check_mix
 from tests.servers.simulation.nemesis import Nemesis
 from tests.servers.simulation.network import Network
 from tests.servers.simulation.operator import add_witness
@@ -254,7 +255,7 @@ class World:
         if self.swarm.ailments:
             check_ailments(self)
         if self.swarm.surge:
-            check_surge(self)
+            (check_mix if self.swarm.surge in MIXES else check_surge)(self)
             self._converge("after the surge")
         if self.swarm.progress:
             check_progress(self)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from math import inf
 
 import pytest
@@ -9,8 +10,10 @@ import pytest
 from rayft.actors.database.admission import line
 from rayft.actors.database.admission.job import Tenant
 from rayft.actors.database.execution import jobs
-from tests.servers.simulation.simulation import run_with_surge
+from tests.servers.simulation.mixes import MIXES
+from tests.servers.simulation.simulation import Options, run_seed, run_with_surge
 from tests.servers.simulation.surges import KINDS
+from tests.servers.simulation.swarm import Swarm
 
 
 @pytest.mark.extended
@@ -22,6 +25,17 @@ def test_goodput_holds_and_no_tenant_starves(seeds: range) -> None:
         result = run_with_surge(seed)
         assert result.failure is None, f"python -m tests.servers.simulation --surges --seed {seed}"
         assert result.count[f"surges of {result.swarm.surge}"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("mix", MIXES)
+@pytest.mark.parametrize(
+    "seed", [0, *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 6)]]
+)
+def test_patient_clients_advance_although_predictions_are_wrong(mix: str, seed: int) -> None:
+    result = run_seed(seed, Options(swarm=replace(Swarm.with_surge(seed), surge=mix)))
+    assert result.failure is None
+    assert result.count[f"mixes of {mix}"]
 
 
 @pytest.mark.slow

@@ -200,10 +200,12 @@ class WriteLocks:
             return [other.owner.name for other in list(self._holders(entry)) or [entry.behind]]
 
     def blocks_others(self, owner: Owner) -> bool:
-        """Whether any transaction waits directly for a lock of ``owner``."""
-        with self.mutex:
-            entry = self._entries.get(owner)
-            return entry is not None and any(waiter.behind is entry for waiter in self._queue)
+        """Whether any transaction waits directly for a lock of ``owner``.
+
+        It takes no mutex, because the query threads ask while they hold their own.
+        """
+        entry = self._entries.get(owner)
+        return entry is not None and any(waiter.behind is entry for waiter in self._queue[:])
 
     def sweep(self, now: float) -> None:
         """End overdue waits, and release the locks of owners that block others for too long."""

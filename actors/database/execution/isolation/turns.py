@@ -26,7 +26,7 @@ from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.stages import ENDED, Event, Stage
 from rayft.actors.database.rpc.requests import Commit
 
-__all__ = ["Turns"]
+__all__ = ["BATCH_BYTES_MIN", "Turns"]
 
 # A statement with fewer keys is cheap to run again.
 KEYS_MIN = 32
@@ -97,6 +97,7 @@ class _Queue:
             leaving += self.waiters.take(now, 1)
             if not leaving[-1].is_abandoned(now):
                 holders.append(leaving[-1].work[0])
+                holders[-1].has_turn = True
                 self.grants, self.granted_at, self.working_at = self.grants + 1, now, now
         self.holders = holders
         return [job.work[1] for job in leaving]

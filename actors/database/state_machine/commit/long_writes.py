@@ -37,6 +37,7 @@ from rayft.actors.database.admission.line import Line
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.isolation.turns import BATCH_BYTES_MIN
 from rayft.actors.database.execution.jobs import job_of, tenant_of
 from rayft.actors.database.execution.query_threads import give_way
 from rayft.actors.database.execution.runtime import Task
@@ -70,6 +71,10 @@ ROWS_PER_STEP = 8
 # A batch of ``CALL { } IN TRANSACTIONS`` with this many rows is a long write. Each batch may be
 # quick, but one follows the other, and together they would occupy the state machine's thread.
 BATCH_ROWS_MIN = 256
+# A write that is wrongly expected to be long may have to wait for the end of another. So once a
+# long write has run for this time, earlier runs predict nothing, unless a line is this long.
+DOUBT_SECONDS = 0.25
+DOUBT_LINE_MAX = 32
 
 
 @dataclass(slots=True, eq=False)
@@ -133,6 +138,7 @@ class LongWrite:
     read_set: ReadSet
     attempt: WriteAttempt | None = None  # None while it is queued
     attempts: int = 0
+    started_at: float = inf  # when its last attempt began
     # Whether this write, once finished, has already let one batch of queued writes go first.
     has_yielded: bool = False
     line: object = None  # the key of the line that waits behind it while it has never started
@@ -183,12 +189,20 @@ class LongWrites:
             return reads_data and _is_large(context.database)
         if prepared.shape.analysed.uses_gds or _is_large_batch(context):
             return True
-        # A short run would probably be held for the long ones, and so run in vain.
         line = self._lines.get((tenant_of(context), _plan_key(context))) if self._lines else None
+        if self.writes and len(line or ()) < DOUBT_LINE_MAX and self._is_worth_a_trial(context):
+            return False
+        # A short run would probably be held for the long ones, and so run in vain.
         if line and line.is_surging(self._executor.runtime.clock()):
             return 2 * context.request.size >= next(iter(line)).work.context.request.size
         size = self._was_long.get(_plan_key(context)) if self._was_long else None
         return size is not None and 2 * context.request.size >= size
+
+    def _is_worth_a_trial(self, context: RequestContext) -> bool:
+        """Whether a request's size says nothing about its cost, and an error would cost much."""
+        since = self._executor.runtime.clock() - DOUBT_SECONDS
+        is_small = context.request.size < BATCH_BYTES_MIN
+        return is_small and any(write.started_at < since for write in self.of(context.database))
 
     def is_long_commit(self, transaction: OpenTransaction) -> bool:
         """Whether applying an explicit transaction's writes would hold up other writes."""
@@ -314,6 +328,7 @@ class LongWrites:
                 database = write.context.database
                 attempt = write.attempt = WriteAttempt(database.head.fork(), database.version)
                 write.attempts += 1
+                write.started_at = self._executor.runtime.clock()
                 if write.attempts == 1:
                     attempt.own = own_fork(write.transaction, attempt.start.fork)
                 if attempt.start.triggers.by_name:
@@ -322,7 +337,8 @@ class LongWrites:
                     )
                 write.transaction.on(Event.RUN)
                 write.context.has_started = True  # other writes may be held for it from now on
-                self._executor.scheduler.long(partial(self._run, write, attempt), write.context)
+                run = partial(self._run, write, attempt)
+                self._executor.scheduler.long(run, write.context, is_urgent=True)
                 self._call_next(write)
             older.append(write)
             places -= 1

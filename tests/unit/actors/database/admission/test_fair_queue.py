@@ -155,3 +155,20 @@ def test_a_quiet_tenant_does_not_give_way_to_a_loud_one(part, gives_way):
     looks(usage, 3, 0.0, [(LOUD, "lookup", part, True), (QUIET, "report", 0.05, False)])
     assert (usage.gives_way(QUIET), usage.gives_way(LOUD)) == (gives_way, True)
     assert usage.is_shared and usage.is_quiet(QUIET) and not usage.is_quiet(LOUD)
+
+
+@pytest.mark.parametrize("others_give_up", [False, True])
+def test_clients_that_stay_in_their_transactions_leave_turns_to_patient_ones(others_give_up):
+    queue = FairQueue()
+    ranks = []
+    for rank in [0, rank_after(9)] * 20:
+        queue.put(Job(None, rank=rank), 0.0)
+    for step in range(600):
+        now = step * 0.02
+        if others_give_up and step % 20 == 0:
+            queue.put(Job(None, deadline=now + 0.05), now)
+        queue.remove(lambda job, now=now: job.is_abandoned(now), now)
+        (job,) = queue.take(now, 1)
+        ranks.append(job.rank)
+        queue.put(job, now)
+    assert ranks[300:].count(0) >= 300 / 8

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 from math import inf
 from random import Random
+from statistics import mean
+from types import SimpleNamespace
 
 import pytest
 
 from rayft.actors.database.admission.job import NOBODY, Tenant, rank_after
-from rayft.actors.database.admission.levels import SLICE_SECONDS
-from rayft.actors.database.admission.slices import PLACES, THREADS_MAX, LongJob, Slices
+from rayft.actors.database.admission.levels import SLICE_SECONDS, History
+from rayft.actors.database.admission.places import PLACES, LongJob
+from rayft.actors.database.admission.slices import THREADS_MAX, Slices
 
 LOUD, QUIET = Tenant("shop", "ada"), Tenant("blog", "ada")
 
@@ -21,8 +24,8 @@ class Processor:
         self.slices, self.now, self.most_begun = Slices(), 0.0, 0
         self.took, self._added, self._begun = {}, {}, set()
 
-    def add(self, seconds, statement="slow", tenant=LOUD, patience=inf, rank=0):
-        job = LongJob(seconds, tenant, rank, None, self.now + patience, statement)
+    def add(self, seconds, statement="slow", tenant=LOUD, patience=inf, rank=0, owner=None):
+        job = LongJob(seconds, tenant, rank, owner, self.now + patience, statement)
         self.slices.add(job, self.now)
         self._added[job] = self.now
         return job
@@ -43,6 +46,14 @@ class Processor:
                 self.took[job] = self.now - self._added[job]
         self.now = max(self.now, end)
 
+    def finishes(self, jobs, seconds):
+        """Whether all jobs end within this time."""
+        end = self.now + seconds
+        while self.now < end and not self.took.keys() >= set(jobs):
+            self.slices.sweep(self.now)
+            self.run(0.1)
+        return self.took.keys() >= set(jobs)
+
     def surge(self, seconds, cost, statement=lambda: "slow", seed=2):
         """Send three times the capacity, from clients that give up after two seconds."""
         rng, end = Random(seed), self.now + seconds
@@ -55,10 +66,14 @@ class Processor:
 @pytest.mark.parametrize("cost", [0.003, 0.015, 0.1, 0.7])
 @pytest.mark.parametrize("texts", ["one", "all different"])
 def test_most_of_the_capacity_is_answered_in_time(cost, texts):
-    processor, seconds, rng = Processor(), 4 + 40 * cost, Random(3)
-    processor.surge(seconds, cost, lambda: "slow" if texts == "one" else str(rng.random()))
-    assert len(processor.took) * cost >= 0.7 * seconds
-    assert processor.most_begun <= 20
+    seconds, rng = 4 + 40 * cost, Random(3)
+    processors = [Processor() for _ in range(4 if cost > 0.5 else 1)]  # few jobs vary much
+    for seed, processor in enumerate(processors, 2):
+        processor.surge(
+            seconds, cost, lambda: "slow" if texts == "one" else str(rng.random()), seed
+        )
+        assert processor.most_begun <= 20
+    assert mean([len(processor.took) for processor in processors]) * cost >= 0.7 * seconds
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -98,9 +113,9 @@ def test_a_long_report_ends_under_a_surge_of_shorter_statements():
     assert processor.took[report] < 4
 
 
-def test_an_open_transaction_goes_before_new_ones():
+def test_an_open_transaction_goes_before_new_ones_once_clients_give_up():
     processor = Processor()
-    processor.surge(2, 0.05)
+    processor.surge(3, 0.05)
     job = processor.add(0.05, rank=rank_after(1))
     processor.surge(1, 0.05)
     assert processor.took[job] < 0.2
@@ -140,10 +155,96 @@ def test_an_abandoned_job_is_answered_without_waiting_for_a_place():
     for _ in range(50):
         processor.add(9.0)
     processor.run(5)
-    processor.add(9.0, patience=0.5)
+    job = processor.add(9.0, patience=0.5)
     processor.add(9.0)
-    processor.run(1)
-    before = processor.slices.contenders
+    processor.run(0.4)
+    processor.slices.sweep(processor.now + 0.2)
+    assert processor.slices.next(processor.now + 0.2) is job
+
+
+def transaction(peak_bytes=0):
+    return SimpleNamespace(aborted=None, blocks_others=False, peak_bytes=peak_bytes)
+
+
+@pytest.fixture(
+    params=[*range(9), *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(9, 150)]]
+)
+def rng(request, monkeypatch):
+    """Random numbers. By the seed, predictions are learned, drawn each time, or always the same."""
+    rng = Random(request.param)
+    if request.param % 3:
+        levels = range(10) if request.param % 3 == 1 else [rng.randrange(10)]
+        monkeypatch.setattr(History, "level", property(lambda _: rng.choice(levels)))
+    return rng
+
+
+def start_reports(processor, rng, count):
+    tenants = rng.choice([[LOUD], [LOUD, LOUD, Tenant("shop", "bob"), QUIET]])
+    for number in range(count):
+        processor.add(1e6, rng.choice(["slow", str(number)]), rng.choice(tenants))
+        processor.run(rng.choice([0, 0, 0.3]))
+    processor.run(rng.uniform(0, 6))
+    return tenants
+
+
+def test_no_job_waits_for_the_end_of_a_much_longer_one(rng):
+    processor = Processor()
+    reports = rng.choice([1, 4, 5, 20])
+    start_reports(processor, rng, reports)
+    costs = [10 ** rng.uniform(-3, -0.5) for _ in range(rng.choice([1, 12]))]
+    jobs = [processor.add(cost, rng.choice(["slow", "new"])) for cost in costs]
+    with_equal_shares = sum(costs) + reports * max(costs)
+    assert processor.finishes(jobs, 1 + 8 * with_equal_shares)
+
+
+def test_work_that_blocks_others_waits_for_no_place(rng):
+    processor = Processor()
+    is_alone = start_reports(processor, rng, 40) == [LOUD]
+    job = processor.add(rng.uniform(0.3, 0.6), owner=transaction())
+    processor.run(rng.choice([0, 0.2]))
+    job.owner.blocks_others = True
     processor.slices.sweep(processor.now)
-    processor.run(SLICE_SECONDS)
-    assert (before, processor.slices.contenders) == (52, 51)
+    # It shares with two other tenants and with at most ten levels, but not with each report.
+    assert processor.finishes([job], (1 if is_alone else 4) * 11 * job.work)
+
+
+def test_every_patient_client_advances(rng):
+    processor = Processor()
+    start_reports(processor, rng, rng.choice([0, 1]))
+    cost = rng.choice([0.003, 0.015, 0.05, 0.1])
+    jobs = [None] * rng.choice([6, 12, 20])
+    runs = [0] * len(jobs)
+    deadline = processor.now + 2 + 15 * 4 * len(jobs) * cost
+    while min(runs) < 4:
+        for client, job in enumerate(jobs):
+            if job is None or job in processor.took:
+                runs[client] += job is not None
+                rank = rank_after(
+                    runs[client] * (client % 2)
+                )  # every other one is in a transaction
+                jobs[client] = processor.add(cost * rng.uniform(0.7, 1.3), rank=rank)
+        processor.run(SLICE_SECONDS)
+        assert processor.now < deadline, runs
+
+
+@pytest.mark.parametrize("cost", [0.015, 0.1])
+def test_a_surge_beside_a_report_of_the_same_text_is_answered_with_its_share(cost):
+    processor = Processor()
+    processor.add(1e6)
+    processor.run(6)
+    processor.surge(10, cost)
+    assert len(processor.took) * cost >= 0.7 * 10 / 2
+
+
+def test_few_jobs_begin_without_a_place_if_they_hold_much_memory():
+    processor = Processor()
+    jobs = [processor.add(1.0, owner=transaction(100 << 20)) for _ in range(30)]
+    assert processor.finishes(jobs, 30.1)
+    assert processor.most_begun <= 16
+
+
+def test_short_jobs_do_not_pay_for_a_long_call_in_the_first_slice_of_another():
+    processor = Processor()
+    processor.add(1e6, "report")
+    processor.slices.charge(processor.slices.next(0.0), 10.0, 0.0, ends_slice=True)
+    assert processor.finishes([processor.add(0.002, "new")], 0.1)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from rayft.actors.database.admission.job import Tenant
-from rayft.actors.database.admission.slices import PLACES
+from rayft.actors.database.admission.places import PLACES
 from rayft.actors.database.execution import query_threads
 from rayft.actors.database.execution.query_threads import QueryThreads, checkpoint
 from rayft.actors.database.execution.runtime import Load, QueryTask

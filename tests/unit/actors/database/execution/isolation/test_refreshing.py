@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 from random import Random
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -141,7 +142,7 @@ def test_a_crowd_of_batches_gets_several_turns_at_a_time(monkeypatch: Any) -> No
 def test_batches_that_always_conflict_go_one_by_one_again(repeats: int, holders: int) -> None:
     queue = turns._Queue(grants=turns.TRIAL_RUNS, repeats=repeats)
     for _ in range(turns.CROWD_MIN):
-        queue.waiters.put(Job((None, None)), 0.0)
+        queue.waiters.put(Job((SimpleNamespace(), None)), 0.0)
     assert len(queue.advance(0.0)) == holders
 
 

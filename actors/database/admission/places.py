@@ -1,0 +1,199 @@
+"""Divides the time of one level (``levels.py``) among its jobs, by two rules that take turns.
+
+*Finish what is begun.* A few jobs have a *place*, and take slices in turn. The others wait in a
+line (``line.py``). While the line surges there is only one place, because one job that ends in time
+is worth more than four that are late.
+
+*Let short jobs pass.* A job may be far shorter than those that have the places, whatever was
+predicted. So the other half of the time goes to the job that has used the least, which keeps its
+position in the line meanwhile. This rule uses no prediction, and so bounds the harm of a wrong one.
+
+Passing is in vain if all jobs are alike: it costs memory, and in a surge the time of jobs whose
+clients will leave. So while jobs do end as predicted, only much shorter ones pass. If the line also
+surges, or while its clients give up, passing gets little time. Both limits lapse by themselves.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator
+from dataclasses import field
+from itertools import chain
+from math import inf
+from operator import attrgetter
+from typing import Generic, TypeVar, cast
+
+from rayft._dataclasses import dataclass
+from rayft.actors.database.admission.job import Job
+from rayft.actors.database.admission.levels import SLICE_SECONDS, History, Run, level_of
+from rayft.actors.database.admission.line import Line
+from rayft.actors.database.admission.shares import Share
+
+__all__ = ["PLACES", "LongJob", "Places"]
+
+Work = TypeVar("Work")
+
+PLACES = 4
+# Below this level no job passes, because none keeps its place for more than 80 ms.
+PASSING_LEVEL_MIN = 3
+# One of this many passing slices goes round, so that a stream of short jobs starves no longer one.
+ROUND_TURNS = 8
+# A job is much shorter than another if it takes less than this part of the other's time.
+SHORTER_PART = 1 / 6
+# After a job has ended as predicted, only much shorter ones pass, for this multiple of its time.
+ALIKE_RUNS = 2 * PLACES
+# In a surge, passing gets only this part of the places' time. Each sign of one counts for this
+# much work, and a job's end also for the next job's time.
+SURGE_PASSING_PART = 1 / 32
+SURGE_SECONDS = 1.0
+SURGE_SECONDS_MAX = 4.0
+# This much memory of a waiting job weighs as much as its thread.
+BYTES_PER_WEIGHT = 4 << 20
+# Neither rule gets further ahead of the other than this, even by a call that cannot be interrupted.
+LEAD_SECONDS_MAX = 4 * SLICE_SECONDS
+
+_USED = attrgetter("used")
+_QUEUED_AT = attrgetter("queued_at")
+
+
+@dataclass(slots=True, eq=False)
+class LongJob(Job[Work]):
+    """A job that runs in slices. Once it is added to ``Slices``, only that changes these fields."""
+
+    is_urgent: bool = False  # other work waits for it, so it waits for no place
+    level: int = 0
+    used: float = 0.0  # its processor seconds so far
+    has_begun: bool = False
+    is_asleep: bool = False
+    share: Share[Places[Work]] | None = None  # set while it waits in a line, or has a place
+    run: Run = field(default_factory=Run)
+    trial: History | None = None  # set during a trial: the history that has allowed it
+
+
+class Places(Generic[Work]):
+    """The jobs of one level of one tenant. Not thread-safe."""
+
+    def __init__(self) -> None:
+        self.line: Line[Work] = Line(has_long_jobs=True)
+        self.placed: deque[LongJob[Work]] = deque()  # the first has their next slice
+        self._begun: dict[LongJob[Work], None] = {}  # the jobs in the line that have a thread
+        self._passing: LongJob[Work] | None = None  # set until that job's slice ends
+        self._passing_seconds = 0.0  # the time that the places owe to passing
+        self._used = 0.0  # the processor seconds of all jobs here
+        self._surges_until = 0.0  # compared with ``_used``
+        self._alike_until = 0.0  # compared with ``_used``
+        self._shorter_seconds = 0.0  # until then, a job that has used more does not pass
+        self._passing_turns = 0
+        self._begins_newest = False
+
+    def __len__(self) -> int:
+        return len(self.line) + len(self.placed)
+
+    def __iter__(self) -> Iterator[LongJob[Work]]:
+        return chain(self.placed, cast("Iterable[LongJob[Work]]", self.line))
+
+    @property
+    def weight(self) -> int:
+        """A measure of the threads and the memory that the jobs in the line hold."""
+        size_bytes = sum([job.owner.peak_bytes for job in self._begun if job.owner is not None])
+        return len(self._begun) + size_bytes // BYTES_PER_WEIGHT
+
+    def put(self, job: LongJob[Work]) -> None:
+        """Add a job to the line."""
+        if not self:
+            self._alike_until = 0.0
+        self.line.put(job)
+        if job.has_begun:
+            self._begun[job] = None
+
+    def call(self, now: float) -> LongJob[Work] | None:
+        """If a place is free, remove and return the line's next job."""
+        if not self.line:
+            return None
+        is_surging = self._used < self._surges_until or self.line.is_surging(now)
+        is_full = len(self.placed) >= (1 if is_surging else PLACES)
+        if is_full and not self.placed[0].is_urgent:
+            return None
+        job = cast("LongJob[Work]", self.line.take(now, len(self.placed)))
+        if job.is_abandoned(now):
+            self._note_surge()
+        self._forget(job)
+        return job
+
+    def next(self, *, may_begin: bool) -> LongJob[Work]:
+        """The job that gets the next slice. Unless ``may_begin``, it is one that has begun."""
+        first = self.placed[0]
+        if self._passing is None and self._passing_seconds > 0 and first.level >= PASSING_LEVEL_MIN:
+            self._passing = self._choose_passing(may_begin) or first
+        return self._passing or first
+
+    def _choose_passing(self, may_begin: bool) -> LongJob[Work] | None:
+        self._passing_turns += 1
+        if self._passing_turns % ROUND_TURNS or not self._begun:
+            job = min([*self.placed, *self._begun], key=_USED)
+        else:
+            job = next(iter(self._begun))
+            self._begun[job] = self._begun.pop(job)
+        # The more the waiting jobs hold, the further all must have come before another one begins.
+        may_begin = may_begin and len(self._begun) < len(self.line)
+        begin_seconds = self.weight * SLICE_SECONDS if may_begin else inf
+        are_alike = self._used < self._alike_until
+        if are_alike and min(job.used, begin_seconds) > self._shorter_seconds:
+            return None
+        if job.used < begin_seconds:
+            return job
+        self._begins_newest = not self._begins_newest
+        unbegun = sorted([one for one in self.line if one not in self._begun], key=_QUEUED_AT)
+        job = cast("LongJob[Work]", unbegun[-1 if self._begins_newest else 0])
+        self._begun[job] = None
+        return job
+
+    def charge(self, job: LongJob[Work], seconds: float, *, ends_slice: bool) -> None:
+        """Count the processor time that a job has used."""
+        self._used += seconds
+        if job is self._passing:
+            self._passing_seconds = max(self._passing_seconds - seconds, -LEAD_SECONDS_MAX)
+            if ends_slice:
+                self._passing = None
+        elif job in self.placed:
+            part = SURGE_PASSING_PART if self._used < self._surges_until else 1.0
+            self._passing_seconds = min(self._passing_seconds + part * seconds, LEAD_SECONDS_MAX)
+            if ends_slice and job is self.placed[0]:
+                self.placed.rotate(-1)
+
+    def note_end(self, job: LongJob[Work]) -> None:
+        """Learn from a job that has run to its end whether the jobs here belong to this level."""
+        if level_of(job.used / SHORTER_PART) < job.level:
+            self._alike_until = 0.0
+            self._surges_until = 0.0
+        elif level_of(job.used) == job.level:
+            self._alike_until = self._used + ALIKE_RUNS * job.used
+            self._shorter_seconds = SHORTER_PART * job.used
+            if self.line.is_unsteady:
+                self._note_surge(job.used)
+
+    def _note_surge(self, job_seconds: float = 0.0) -> None:
+        seconds = min(SURGE_SECONDS + job_seconds, SURGE_SECONDS_MAX)
+        self._surges_until = max(self._surges_until, self._used + seconds)
+
+    def discard(self, job: LongJob[Work]) -> None:
+        """Remove a job from its place, or from the line."""
+        if job in self.placed:
+            self.placed.remove(job)
+        else:
+            self.line.discard(job)
+        self._forget(job)
+
+    def remove_abandoned(self, now: float) -> list[LongJob[Work]]:
+        """Remove and return the line's abandoned jobs."""
+        jobs = cast("list[LongJob[Work]]", self.line.remove(lambda job: job.is_abandoned(now), now))
+        for job in jobs:
+            self._note_surge()
+            job.share = None
+            self._forget(job)
+        return jobs
+
+    def _forget(self, job: LongJob[Work]) -> None:
+        self._begun.pop(job, None)
+        if job is self._passing:
+            self._passing = None
