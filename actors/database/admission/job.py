@@ -8,7 +8,7 @@ from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from rayft._dataclasses import dataclass
 
-__all__ = ["FINISHING", "NEW", "NOBODY", "Job", "Owner", "Tenant", "rank_after"]
+__all__ = ["FINISHING", "NEW", "NOBODY", "Job", "Owner", "Tenant", "rank_after", "rank_under_way"]
 
 Work = TypeVar("Work")
 
@@ -23,6 +23,11 @@ _RANKS_PER_STATEMENT = 4
 def rank_after(statements: int) -> int:
     """The rank of a statement whose transaction has run ``statements`` others."""
     return min(_RANKS_PER_STATEMENT * statements, FINISHING // 2)
+
+
+def rank_under_way(rank: int) -> int:
+    """The highest rank among the steps of the statement that has ``rank``."""
+    return min(rank - rank % _RANKS_PER_STATEMENT + _RANKS_PER_STATEMENT - 1, FINISHING)
 
 
 class Tenant(NamedTuple):
@@ -44,8 +49,8 @@ class Owner(Protocol):
         """None as long as somebody waits for the transaction."""
 
     @property
-    def peak_bytes(self) -> int:
-        """The most memory that the transaction's statement has held."""
+    def memory_part(self) -> float:
+        """The part of the memory for queries that the transaction's statement has held at most."""
 
     @property
     def blocks_others(self) -> bool:

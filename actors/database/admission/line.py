@@ -94,9 +94,9 @@ class Line(Generic[Work]):
         return min([jobs[0].queued_at for jobs in self._ranks.values()], default=inf)
 
     @property
-    def is_unsteady(self) -> bool:
-        """Whether the line is known to grow, to shrink, or to lose clients."""
-        return self._is_steady is False
+    def loses_clients(self) -> bool:
+        """Whether a client has given up since the line was empty, and the line is not steady."""
+        return self._patience > 0 and not self._is_steady
 
     def is_surging(self, now: float) -> bool:
         """Whether the line stands, and is not known to be steady."""
@@ -134,14 +134,13 @@ class Line(Generic[Work]):
             self._turns = 0
             return self._pop(oldest)
         is_late = now - jobs[0].queued_at >= STANDING_SECONDS
-        return self._pop(jobs, newest=is_late and self.is_unsteady)
+        return self._pop(jobs, newest=is_late and self._is_steady is False)
 
     def _oldest_turns(self, wait_seconds: float, highest_rank: int) -> int:
         """One of how many turns goes to the oldest job, which has waited for ``wait_seconds``."""
         if highest_rank >= FINISHING:
             return OLDEST_TURNS
-        is_unfair = highest_rank >= rank_after(1) and not self._patience
-        if self._has_long_jobs and (self._is_steady or is_unfair):
+        if self._has_long_jobs and highest_rank >= rank_after(1) and not self.loses_clients:
             return 1
         is_patient = self._is_steady or 0 < 2 * self._patience < wait_seconds
         return PATIENT_TURNS if is_patient else OLDEST_TURNS

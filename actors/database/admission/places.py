@@ -9,8 +9,8 @@ predicted. So the other half of the time goes to the job that has used the least
 position in the line meanwhile. This rule uses no prediction, and so bounds the harm of a wrong one.
 
 Passing is in vain if all jobs are alike: it costs memory, and in a surge the time of jobs whose
-clients will leave. So while jobs do end as predicted, only much shorter ones pass. If the line also
-surges, or while its clients give up, passing gets little time. Both limits lapse by themselves.
+clients will leave. So while jobs do end as predicted, only much shorter ones pass. While clients
+give up, passing gets little time. Both limits lapse by themselves.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ ALIKE_RUNS = 2 * PLACES
 SURGE_PASSING_PART = 1 / 32
 SURGE_SECONDS = 1.0
 SURGE_SECONDS_MAX = 4.0
-# This much memory of a waiting job weighs as much as its thread.
-BYTES_PER_WEIGHT = 4 << 20
+# All memory for queries weighs as much as this many threads.
+MEMORY_WEIGHT = 1_000
 # Neither rule gets further ahead of the other than this, even by a call that cannot be interrupted.
 LEAD_SECONDS_MAX = 4 * SLICE_SECONDS
 
@@ -93,10 +93,10 @@ class Places(Generic[Work]):
         return chain(self.placed, cast("Iterable[LongJob[Work]]", self.line))
 
     @property
-    def weight(self) -> int:
+    def weight(self) -> float:
         """A measure of the threads and the memory that the jobs in the line hold."""
-        size_bytes = sum([job.owner.peak_bytes for job in self._begun if job.owner is not None])
-        return len(self._begun) + size_bytes // BYTES_PER_WEIGHT
+        part = sum([job.owner.memory_part for job in self._begun if job.owner is not None])
+        return len(self._begun) + MEMORY_WEIGHT * part
 
     def put(self, job: LongJob[Work]) -> None:
         """Add a job to the line."""
@@ -161,16 +161,16 @@ class Places(Generic[Work]):
             if ends_slice and job is self.placed[0]:
                 self.placed.rotate(-1)
 
-    def note_end(self, job: LongJob[Work]) -> None:
-        """Learn from a job that has run to its end whether the jobs here belong to this level."""
-        if level_of(job.used / SHORTER_PART) < job.level:
+    def note_end(self, seconds: float, level: int) -> None:
+        """Learn from a job that was here, on ``level``, and has taken ``seconds`` in all."""
+        if level_of(seconds / SHORTER_PART) < level:
             self._alike_until = 0.0
             self._surges_until = 0.0
-        elif level_of(job.used) == job.level:
-            self._alike_until = self._used + ALIKE_RUNS * job.used
-            self._shorter_seconds = SHORTER_PART * job.used
-            if self.line.is_unsteady:
-                self._note_surge(job.used)
+        elif level_of(2 * seconds) >= level >= level_of(seconds / 2):
+            self._alike_until = self._used + ALIKE_RUNS * seconds
+            self._shorter_seconds = SHORTER_PART * seconds
+            if self.line.loses_clients:
+                self._note_surge(seconds)
 
     def _note_surge(self, job_seconds: float = 0.0) -> None:
         seconds = min(SURGE_SECONDS + job_seconds, SURGE_SECONDS_MAX)

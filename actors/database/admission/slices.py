@@ -24,7 +24,7 @@ from collections import Counter
 from math import inf
 from typing import Generic, TypeVar
 
-from rayft.actors.database.admission.job import FINISHING, NOBODY, Tenant
+from rayft.actors.database.admission.job import FINISHING, NOBODY, Tenant, rank_under_way
 from rayft.actors.database.admission.levels import TRIAL_PAUSE_SECONDS, Predictions, level_of
 from rayft.actors.database.admission.places import LongJob, Places
 from rayft.actors.database.admission.shares import FairQueue, Share, Shares
@@ -143,7 +143,10 @@ class Slices(Generic[Work]):
             job.run.level = level_of(job.used)
             self._predictions.add(job.tenant, job.statement, job.run)
             if share is not None:
-                share.leaf.note_end(job)
+                share.leaf.note_end(job.used, job.level)
+            # Jobs that only just exceed a level spend most of their time there.
+            if job.run.level == job.level > (lower := level_of(job.used / 2)):
+                self._share_of(job, lower).leaf.note_end(job.used, lower)
         if job.trial is not None:
             job.trial.trial_at = -inf
         self._thread_count -= 1
@@ -224,7 +227,7 @@ class Slices(Generic[Work]):
     def _promote(self, job: LongJob[Work], now: float) -> None:
         self._leave(job)
         if job.trial is None:
-            job.rank = min(job.rank + 1, FINISHING)
+            job.rank = rank_under_way(job.rank)
         job.trial, job.queued_at = None, now
         self._queue(job, job.run.level)
 

@@ -153,6 +153,7 @@ class PoolLoan:
         more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
         if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
             self.transaction.peak_bytes = size_bytes
+            self.transaction.memory_part = size_bytes / self._pool.queries_bytes()
         if more >= 0:
             self._pool.make_room(self, more)
 
@@ -241,6 +242,11 @@ class MemoryPool:
     def lent_bytes(self) -> int:
         """The total memory reported by running statements, open results and transactions."""
         return sum(loan.total_bytes for loan in self._all_loans())
+
+    def queries_bytes(self) -> float:
+        """The memory that the data leaves to all statements together."""
+        data_bytes = min(self.measured.data_bytes, SMALL_WRITES_PART * self.limit_bytes)
+        return max(QUERIES_PART * self.limit_bytes - data_bytes, _MIB)
 
     def spare_bytes(self) -> int:
         """The memory that statements can still allocate before one of them is stopped."""

@@ -73,7 +73,8 @@ def test_most_of_the_capacity_is_answered_in_time(cost, texts):
             seconds, cost, lambda: "slow" if texts == "one" else str(rng.random()), seed
         )
         assert processor.most_begun <= 20
-    assert mean([len(processor.took) for processor in processors]) * cost >= 0.7 * seconds
+    share = 0.65 if cost > 0.5 else 0.7  # it takes seconds to learn that these jobs are alike
+    assert mean([len(processor.took) for processor in processors]) * cost >= share * seconds
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -162,8 +163,8 @@ def test_an_abandoned_job_is_answered_without_waiting_for_a_place():
     assert processor.slices.next(processor.now + 0.2) is job
 
 
-def transaction(peak_bytes=0):
-    return SimpleNamespace(aborted=None, blocks_others=False, peak_bytes=peak_bytes)
+def transaction(memory_part=0):
+    return SimpleNamespace(aborted=None, blocks_others=False, memory_part=memory_part)
 
 
 @pytest.fixture(
@@ -236,9 +237,10 @@ def test_a_surge_beside_a_report_of_the_same_text_is_answered_with_its_share(cos
     assert len(processor.took) * cost >= 0.7 * 10 / 2
 
 
-def test_few_jobs_begin_without_a_place_if_they_hold_much_memory():
+@pytest.mark.parametrize("cost", [0.3, 0.34, 1.0])
+def test_few_jobs_begin_without_a_place_if_they_hold_much_memory(cost):
     processor = Processor()
-    jobs = [processor.add(1.0, owner=transaction(100 << 20)) for _ in range(30)]
+    jobs = [processor.add(cost, owner=transaction(0.05)) for _ in range(30)]
     assert processor.finishes(jobs, 30.1)
     assert processor.most_begun <= 16
 
