@@ -59,6 +59,8 @@ RAY_FILES = {
     "actors/platform/worker_forks.py",
     "actors/launch/ray_node.py",
     "actors/launch/former_nodes.py",
+    "actors/launch/head_probe.py",
+    "actors/launch/host_ray.py",
     "actors/database/gateway/gateway.py",
     "actors/database/gateway/gateway_actor.py",
     "actors/database/rpc/ray_registry.py",
