@@ -58,6 +58,7 @@ from rayft.graph.errors import GraphError
 
 __all__ = [
     "BACKUP_MANIFESTS",
+    "CODE_ANALYZER",
     "CODE_FOR_EACH_PYTHON",
     "DATABASES",
     "ELEMENT_IDS",
@@ -109,6 +110,8 @@ JOINED_PARTS = 9
 
 # From this format on, a registered function may have code for several versions of Python.
 CODE_FOR_EACH_PYTHON = 11
+# From this format on, a full-text index may have the analyzer "code".
+CODE_ANALYZER = 11
 
 # From this format on, a leader tells its followers its sightings (``server/rollbacks.py``).
 SIGHTINGS = 11

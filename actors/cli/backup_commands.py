@@ -254,10 +254,7 @@ def _backup(
         warn=_warn,
     )
     if name:
-        with jobs.single():
-            jobs.start.is_refused = not force and location.exists(name)
-            rows = partial(_rows, addresses, database, wanted, jobs.start)
-            _into_file(location, name, rows, force=force)
+        _file_job(jobs, location, name, database, wanted, force=force)
         return
     maker = _FolderBackups(
         addresses, database, wanted, jobs.start, self_contained, repeats=bool(every)
@@ -295,6 +292,22 @@ def _check_flags(flags: dict[str, Any]) -> None:
         raise click.UsageError(
             "the archived log holds all databases. Leave --database out, or add --no_log"
         )
+
+
+def _file_job(
+    jobs: BackupJobs,
+    location: Location,
+    name: str,
+    database: str,
+    wanted: BackupRequest,
+    *,
+    force: bool,
+) -> None:
+    """Make one backup in a single file, and report it."""
+    with jobs.single():
+        jobs.start.is_refused = not force and location.exists(name)
+        rows = partial(_rows, jobs.addresses, database, wanted, jobs.start)
+        _into_file(location, name, rows, force=force)
 
 
 def _into_file(

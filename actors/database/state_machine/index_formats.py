@@ -9,11 +9,9 @@ from rayft.graph.storage.schema import IndexInfo, IndexSpec
 
 __all__ = ["check_index_formats"]
 
-_CODE_ANALYZER_FORMAT = 11
-
 
 def check_index_formats(indexes: Iterable[IndexInfo | IndexSpec], in_force: int) -> None:
     """Raise a retryable ``GraphError`` if an index needs a newer format than ``in_force``."""
     for index in indexes:
         if dict(index.options).get("fulltext.analyzer") == "code":
-            formats.require(_CODE_ANALYZER_FORMAT, in_force, "An index with the analyzer 'code'")
+            formats.require(formats.CODE_ANALYZER, in_force, "An index with the analyzer 'code'")

@@ -54,7 +54,7 @@ def _second_ids(evidence: Evidence, key: Target, graph: GraphKeys) -> Iterator[T
         return
     tables = [profile for profile, _ in key.columns]
     stored = [column.name for table in tables[:1] for column in table.columns.values()]
-    for name in stored or graph.properties.get(key.label, ()):
+    for name in stored or graph.properties.get(key.label, []):
         words = names.words(name)
         if (
             name == key.property
