@@ -14,7 +14,6 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.operators.base import (
     ArgumentOperator,
     Execution,
@@ -27,7 +26,7 @@ from rayft.graph.cypher.operators.writes.batches import recorded
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.reading.accesses import AccessLog, OutOfOrderError
+from rayft.graph.storage.reading.accesses import OutOfOrderError
 from rayft.graph.storage.reading.watches import Watch
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -95,12 +94,9 @@ class KeptResults:
     ) -> None:
         """Keep the columns ``names`` of ``step`` for ``row``. An error is left to the plain run."""
         writer, budget = writer_of(execution), execution.budget
-        if self.watch is None:
-            self.watch = Watch(AccessLog(stored_root(writer.root)))
-            writer.watches.append(self.watch)
         alone = Execution(execution.context, budget, row, execution.chunk_rows, writer)
         release = budget.savepoint()
-        with recorded(execution, self.watch.log) as log:
+        with recorded(execution, None if self.watch is None else self.watch.log) as log:
             try:
                 self._results[key] = self._result(step, alone, names)
             except CorruptionError:
@@ -108,6 +104,9 @@ class KeptResults:
             except (GraphError, OutOfOrderError, OverflowError):
                 log.refuse()
         release()
+        if self.watch is None:
+            self.watch = Watch(log)
+            writer.watches.append(self.watch)
         self.watch.note_new_reads()
 
     def _result(self, step: Operator, execution: Execution, names: Sequence[str]) -> _Result:
