@@ -21,7 +21,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        step: [readme, extended, lint, lowest, newest]
+        step: [readme, extended, lint, lowest newest] # one test needs both installations
     steps:
       - uses: actions/checkout@v4
         with:
@@ -33,7 +33,7 @@ jobs:
           ref: "2024.3"
           sparse-checkout: tck
           path: build/openCypher
-      - if: matrix.step == 'newest'
+      - if: matrix.step == 'lowest newest'
         uses: actions/setup-python@v5
         with:
           python-version: "3.14"

@@ -145,6 +145,9 @@ class Replica:
         self.version = 0  # the version of the newest speculation
         self.exchange_count = 0  # counts the graphs replaced wholesale, as by a restore or a reset
         self.restated_count = 0  # counts the applied ``ZonesRestated`` commands
+        # A checkpoint should include this entry. A replay of the log before it would retain past
+        # states by whatever rules for time zones are installed then.
+        self.migrated_past_index = 0
         # The digest command in the last applied entry, if it had one.
         self.check: DigestAsked | DigestAgreed | None = None
         self.restore_parts = RestoreParts(keeper.offer)
@@ -467,6 +470,8 @@ class Replica:
             with self._unless_damaged(self._numbered(max(number, ~number))):
                 if isinstance(command, ZonesMigrated):
                     zone_entries.finish(self.databases, database, command.rules, self.applied_index)
+                    if self.pasts.get(number) is not None:
+                        self.migrated_past_index = self.applied_index
                     if command.rules and not is_applied:
                         database.head.changes = database.head.changes.with_zone_rules(command.rules)
                         self._show_head(database)

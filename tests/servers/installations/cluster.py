@@ -43,7 +43,10 @@ class Process:
         try:
             return pickle.load(self._process.stdout)
         except EOFError:
-            raise AssertionError(f"a server has ended:\n{self._log.read_text()[-4000:]}") from None
+            raise AssertionError(f"a server has ended:\n{self.last_lines()}") from None
+
+    def last_lines(self) -> str:
+        return self._log.read_text()[-4000:]
 
     def kill(self) -> None:
         self._process.kill()
@@ -106,9 +109,10 @@ class Cluster:
         return self._wait(lambda: [n for n, one in self.running.items() if one.leads], "leader")[0]
 
     def ask(self, kind: str, query: str = "", **parameters: Any) -> None:
-        self.running[self.leader()].call("request", next(self._numbers), kind, query, parameters)
+        leader = self.running[self.leader()]
+        leader.call("request", next(self._numbers), kind, query, parameters)
         status, body = self._wait(lambda: self._replies, f"answer to {query}").pop()
-        assert status == "DONE", (query, parameters, status, body)
+        assert status == "DONE", f"{query} with {parameters}: {body}\n{leader.last_lines()}"
 
     def lead(self, server: int) -> None:
         self.pass_time(0.5)

@@ -106,7 +106,11 @@ class Export:
         tops = {}
         for number, root in roots.items():
             if self._target_format < formats.NEWEST:
-                check_index_formats(opened(root, unfilled_index).indexes(), self._target_format)
+                graph = opened(root, unfilled_index)
+                check_index_formats(graph.indexes(), self._target_format)
+                if graph.changes.zone_rules:
+                    what = "Captured changes with rules for time zones"
+                    formats.require(formats.ZONE_OFFSETS, self._target_format, what)
             tops[number] = yield from self._write_root(root)
         if manifest is not None:
             listing = DirectoryWriter()

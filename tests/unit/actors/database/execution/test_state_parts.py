@@ -32,7 +32,7 @@ OTHERS = {
         next_node_id next_relationship_id database cluster_id applied_index applied_term format
         newest_format version exchange_count restored_count leading_term soft_state gathers_until
         epoch is_checked _time_ms _command_after _last_compared _restored_at _written_at
-        _dropped_count restated_count last_write_index""",
+        _dropped_count restated_count migrated_past_index last_write_index""",
     "of a write that is under way": """
         dangling has_duplicates pending staged restore_parts check _fragments _gathered _led""",
     "of a move, whose database counts in the group that holds it": "arrivals transit",

@@ -147,8 +147,10 @@ def led_by(site: Site, name: str, rules: str, *others: str) -> LittleCluster:
 def test_the_leader_decides_what_old_values_mean_for_ever(site, rules, later):
     migrate(led_by(site, "whole", rules, later, "none"))
     with site.opened("whole", later) as (bolt, ask):
-        ask("FREE MEMORY")
+        bolt.do(lambda: migrate(bolt.cluster))
     with site.opened("whole", later) as (bolt, ask):
+        # The servers have begun at a checkpoint that includes the migration.
+        assert not bolt.cluster.servers[1].machine.replica.migrated_past_index
         meant = [TEXTS[rules]]
         assert ask(FIRST) == ask(FIRST, "diary@draft") == meant
         assert ask("MATCH (n:Event) MATCH (m:Event {at: n.at}) RETURN count(*)") == [43]
