@@ -187,7 +187,7 @@ class Sighting(NamedTuple):
     directory: str
     incarnation: int
     start_id: str
-    index: int
+    stored_index: int
 
 
 @dataclass(frozen=True, slots=True)

@@ -61,7 +61,7 @@ def _contradicts(seen: Sighting, incarnation: int, starts: Sequence[Start]) -> b
     if is_covered and _start_id(starts, seen.incarnation) != seen.start_id:
         return True
     next_index = next((index for number, _, index in starts if number > seen.incarnation), None)
-    return next_index is not None and next_index < seen.index
+    return next_index is not None and next_index < seen.stored_index
 
 
 def _start_id(starts: Sequence[Start], incarnation: int) -> str:
@@ -135,7 +135,7 @@ class RollbackGuard:
         with self._lock:
             peers = sorted(durable.keys() & self._sightings.keys())
             for peer in peers:
-                self._raise(self._sightings[peer]._replace(index=durable[peer]))
+                self._raise(self._sightings[peer]._replace(stored_index=durable[peer]))
             sightings = [self._sightings[peer] for peer in peers]
         own = self._identity
         start = own.incarnation, _start_id(self.starts, own.incarnation)
@@ -157,7 +157,11 @@ class RollbackGuard:
     def _raise(self, seen: Sighting) -> None:
         """Raise the index of a sighting, if ``seen`` is of the same start."""
         known = self._sightings.get(seen.server_id)
-        if known and known.index < seen.index and known._replace(index=seen.index) == seen:
+        if (
+            known
+            and known.stored_index < seen.stored_index
+            and known._replace(stored_index=seen.stored_index) == seen
+        ):
             self._sightings[seen.server_id] = seen
 
     def claim_save(self, now: float) -> bool:
