@@ -159,8 +159,10 @@ def _bits(floats: npt.NDArray[Any]) -> IntArray:
 
 def _is_identical(old: Any, new: Any) -> bool:
     kind = type(new)
-    if type(old) is not kind or old != new:
+    if type(old) is not kind:
         return False
     if kind is list:
-        return all(map(_is_identical, old, new))
-    return kind is str or kind is int or kind is bool or (kind is float and new != 0.0)
+        return len(old) == len(new) and all(map(_is_identical, old, new))
+    # Other types are not compared: the driver's ``==`` fails for an offset with seconds.
+    is_plain = kind is str or kind is int or kind is bool or (kind is float and new != 0.0)
+    return is_plain and old == new

@@ -79,3 +79,11 @@ def test_a_backup_verifies_whose_digest_has_the_offsets_of_a_later_pytz():
     check_digest(root, digest(graph_with(stored("Europe/Berlin", 3_600)).root).hex())
     with pytest.raises(CorruptionError):
         check_digest(root, digest(graph_with(stored("Europe/Berlin", 0)).root).hex())
+
+
+def test_a_bulk_update_replaces_lists_of_times_whose_offsets_have_seconds():
+    graph = Graph("UNWIND range(1, 300) AS i CREATE ({i: i})")
+    at = "datetime('1880-05-01T00:00[Europe/Berlin]') + duration({minutes: n.i})"
+    for _ in range(2):
+        graph.run(f"MATCH (n) SET n.times = [{at}]")
+    assert graph.column("MATCH (n) RETURN DISTINCT n.times[0].offset") == ["+00:53:28"]
