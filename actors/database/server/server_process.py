@@ -123,7 +123,6 @@ class ServerProcess:
         self._restart_wanted = threading.Event()
         self._host_report: dict[str, str] = {}
         self._is_asked_to_stop = False
-        self._secrets_watch = SecretsWatch(settings.bolt_files)
         self._secrets = SecretsReport(0.0)  # replaced at each sweep
         self._beside: dict[int, Introduction] = {}  # this host's servers of other groups, by group
 
@@ -219,6 +218,7 @@ class ServerProcess:
             warm_up(stored, default, machine_bytes(), usable_cores(), time.monotonic)
 
     def _begin(self) -> None:
+        self._secrets_watch = SecretsWatch(self._settings.bolt_files)
         self._secrets = self._secrets_watch.report(time.time())
         self._query_threads.start()
         self._transport.start()
