@@ -61,7 +61,7 @@ def kept_subquery(plain: Producer, g: Generator, plan: Any, enclosing: Enclosing
             g.line(f"{rows} = []")
             with plain(g, alone, Enclosing(row)) as inner:
                 g.line(f"{rows}.append({tuple_of(g.boxed(inner[name]) for name in names)})")
-            g.line(f"{lookup}.note_run({g.used_steps})")
+            g.line(g.call(_Lookup.note_run, lookup, g.used_steps))
         added = {name: replace(inner[name], code=g.local()) for name in names}
         targets = tuple_of(value.code for value in added.values())
         if isinstance(plan, p.RollUp | p.CountStore):

@@ -29,17 +29,21 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
+from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.writes.batches import BatchRows, unrecorded
 from rayft.graph.cypher.operators.writes.clause import WriteOperator
 from rayft.graph.cypher.operators.writes.create import Blueprint, one_type
 from rayft.graph.cypher.operators.writes.generated_rows import GeneratedRows
 from rayft.graph.cypher.operators.writes.merge_lookups import (
     index_for,
+    matching_neighbours,
     matching_nodes,
     matching_relationships,
+    shares_hubs,
     value_keys,
 )
 from rayft.graph.cypher.operators.writes.statement_writer import consume, writer_of
+from rayft.graph.cypher.plan.walk import steps_of
 from rayft.graph.cypher.syntax.variables import written_name
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.nested_values import has_null_inside
@@ -146,7 +150,12 @@ class MergeOperator(WriteOperator):
         if self.plan.fast == "node":
             labels = self.blueprint.nodes[0].labels
             size = size if index_for(root, labels, values[0].columns) else sys.maxsize
-        find = {"node": self._nodes, "relationship": self._relationships}.get(self.plan.fast)
+        ways = {
+            "node": self._nodes,
+            "relationship": self._relationships,
+            "neighbour": self._neighbours,
+        }
+        find = ways.get(self.plan.fast)
         parts = []
         for some, *wanted in zip(*[slices(each, size) for each in (rows, *values)], strict=True):
             execution.budget.check()
@@ -167,6 +176,19 @@ class MergeOperator(WriteOperator):
         }
         ends = [Vector(Kind.INT, _bound_end(rows, name)) for name in self.plan.bound]
         return ids.pop(row), ids, ends
+
+    def _neighbours(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
+        """Find the pattern by its plan, unless that would expand the same hubs for many rows."""
+        first = steps_of(self.plan.match)[0]
+        if not isinstance(first, p.Expand) or self.plan.bound != (first.source,):
+            return self._matches(execution, rows, values)
+        node, link = self.blueprint.nodes[0], self.blueprint.relationships[0]
+        hubs = _bound_end(rows, first.source)
+        way = DIRECTIONS[first.direction], link.type
+        if not shares_hubs(execution.context.root, hubs, *way):
+            return self._matches(execution, rows, values)
+        places, links, ends = matching_neighbours(execution, hubs, way, node.labels, values)
+        return places, {node.variable: ends, link.variable: links}, [Vector(Kind.INT, hubs)]
 
     def _nodes(self, execution: Execution, rows: Chunk, values: _Values) -> _Found:
         node, (wanted,) = self.blueprint.nodes[0], values

@@ -12,7 +12,7 @@ import numpy as np
 from rayft.graph.authorization.restricted.estimates import counts_of
 from rayft.graph.cypher.expressions.labels import rows_by_names
 from rayft.graph.cypher.operators.base import Execution, arange
-from rayft.graph.cypher.operators.expand import relationships_between
+from rayft.graph.cypher.operators.expand import expand_pieces, relationships_between
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, POINT, SEARCHED, TEXT
@@ -20,10 +20,21 @@ from rayft.graph.values.references import boxed
 from rayft.graph.values.semantics import equals, group_key
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["index_for", "matching_nodes", "matching_relationships", "row_keys", "value_keys"]
+__all__ = [
+    "index_for",
+    "matching_neighbours",
+    "matching_nodes",
+    "matching_relationships",
+    "row_keys",
+    "shares_hubs",
+    "value_keys",
+]
 
 # Up to this degree, reading a node's relationships of all types is faster than reading by type.
 _ALL_TYPES_DEGREE_MAX = 512  # drawn: 0..4
+# Hashing a relationship costs as much as testing it for so many rows.
+_HASH_COST = 32  # drawn: 0..2
+_MATCH_BYTES = 48  # the memory of three ids, twice
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
@@ -117,6 +128,48 @@ def index_for(
         if usable and (best is None or len(info.properties) > len(best[1])):
             best = (info.label, tuple(info.properties))
     return best
+
+
+def shares_hubs(root: GraphReads, nodes: IntArray, direction: str, type: str) -> bool:
+    """Whether so many rows expand the same nodes that ``matching_neighbours`` is faster."""
+    if len(nodes) <= max(_HASH_COST, 1) or root.dangling:
+        return False
+    hubs, rows = np.unique(nodes, return_counts=True)
+    degrees = root.degree(hubs, direction, (type,))
+    return bool((degrees * rows).sum() > _HASH_COST * (degrees.sum() + len(nodes)))
+
+
+def matching_neighbours(
+    execution: Execution,
+    nodes: IntArray,
+    way: tuple[str, str],
+    labels: tuple[str, ...],
+    wanted: list[Chunk],
+) -> IntArray:
+    """Return the (rows, relationships, neighbours) that match, expanding each of ``nodes`` once.
+
+    ``way`` is a direction and a type. ``wanted`` has the neighbour's and the relationship's values.
+    """
+    root, hubs = execution.context.root, distinct(nodes)
+    of_node, of_link = (each.columns for each in wanted)
+    asked = map(value_keys, (*of_node.values(), *of_link.values()))
+    keys = [*zip(nodes.tolist(), *asked, strict=True)]
+    matches: dict[Any, list[tuple[int, int]]] = {key: [] for key in keys if None not in key}
+    for places, links, ends in expand_pieces(root, hubs, way[0], way[1:]):
+        execution.budget.check()
+        vectors = [root.node_property(ends, key) for key in of_node]
+        vectors += [root.relationship_property(links, key) for key in of_link]
+        stored = [*zip(hubs[places].tolist(), *map(value_keys, vectors), strict=True)]
+        is_match = np.fromiter(map(matches.__contains__, stored), np.bool_)
+        for label in labels:
+            is_match &= root.has_label(ends, label)
+        for place in is_match.nonzero()[0].tolist():
+            matches[stored[place]].append((links.item(place), ends.item(place)))
+    arrays = {key: np.array(pairs, np.int64) for key, pairs in matches.items() if pairs}
+    counts = [len(matches.get(key, ())) for key in keys]
+    with execution.budget.reserving(_MATCH_BYTES * sum(counts)):
+        pairs = np.concatenate([_NO_IDS.reshape(0, 2), *(arrays[k] for k in keys if k in arrays)])
+        return np.vstack((arange(len(keys)).repeat(counts), pairs.T))
 
 
 def matching_relationships(

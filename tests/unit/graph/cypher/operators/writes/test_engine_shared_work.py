@@ -10,6 +10,7 @@ import pytest
 from rayft.graph.cypher.codegen import NEVER, Policy
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.operators.apply import RollUpOperator
+from rayft.graph.cypher.operators.writes import merge
 from rayft.graph.engine import Engine
 from rayft.graph.errors import ConstraintError
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
@@ -123,6 +124,26 @@ def test_the_operators_keep_the_result_of_an_independent_subquery():
         graph.run(f"{_START} CALL apoc.create.setProperty(n, 'v', my.f({_SUM})) YIELD node FINISH")
     assert graph.column("MATCH (n:N) RETURN DISTINCT n.v") == [80]
     assert run.call_count < 5
+
+
+@pytest.mark.extended
+@pytest.mark.undrawn
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        "(h)-[r:OWNS]->(m:O {id: i % 70 * 2.0})",
+        "(m {v: i % 6})<-[r:OWNS {k: i % 50}]-(h)",
+        "(h)-[r:OWNS]-(m:O {v: i % 7})",
+        "(h)-[r:OWNS]->(m:N {v: i % 7})",
+        "(h)-[r:OWNS]->(m {missing: [i % 3]})",
+    ],
+)
+def test_a_batch_expands_a_hub_once(pattern):
+    text = f"{_START} MERGE {pattern} RETURN i, properties(r), labels(m), properties(m)"
+    expected = _graph(100, NEVER).run(f"CYPHER optimizer=off {text}")
+    with patch.object(merge, "matching_neighbours", wraps=merge.matching_neighbours) as lookup:
+        assert _graph(100, NEVER).run(text) == expected
+    assert lookup.call_count == 1
 
 
 def test_a_duplicate_that_generated_code_leaves_is_an_error():
