@@ -10,7 +10,7 @@ from tests.servers.installations.cluster import SERVERS, Cluster
 # All but the last have had other rules in some supported version of pytz.
 ZONES = ("America/Vancouver", "America/Asuncion", "Asia/Almaty", "Africa/Cairo", "Europe/Berlin")
 NEW_ZONE = "America/Coyhaique"
-DAYS = ("2027-01-15", "2027-07-15", "2026-10-25", "1880-05-01", "2090-07-01")
+DAYS = ("2027-01-15", "2027-07-15", "2026-10-25", "2090-07-01", "1880-05-01")
 # The last words have letters that only later versions of Unicode know.
 WORDS = (
     "running",
@@ -82,16 +82,18 @@ def prepare(cluster: Cluster) -> None:
         cluster.ask("write", statement)
 
 
-def write(cluster: Cluster, random: Random, *, with_new_zone: bool = True) -> None:
+def write(cluster: Cluster, random: Random, *, beside_release: bool = False) -> None:
     """Write each type of value, singly or in bulk, and change earlier ones."""
-    knows_zone = with_new_zone and cluster.running[cluster.leader()].call("knows", NEW_ZONE)
+    # Release 0.9.0 fails on a zone that it lacks, and on updates of local mean time.
+    days = DAYS[:-1] if beside_release else DAYS
+    knows_zone = not beside_release and cluster.running[cluster.leader()].call("knows", NEW_ZONE)
     zones = (*ZONES, NEW_ZONE) if knows_zone else ZONES
     for value in VALUES:
         for statement in (CREATE, random.choice(CHANGES)):
             cluster.ask(
                 "write",
                 f"CYPHER 25 {statement.replace('VALUE', value)}",
-                at=f"{random.choice(DAYS)}T0{random.randrange(4)}:00[{random.choice(zones)}]",
+                at=f"{random.choice(days)}T0{random.randrange(4)}:00[{random.choice(zones)}]",
                 count=random.choice((1, 1, 3, 40)),
                 number=random.randrange(1_000),
                 text=" ".join(random.sample(WORDS, 3)),
@@ -140,7 +142,7 @@ def upgrade(cluster: Cluster, released: str, installations: list[str], seed: int
     for server in SERVERS:
         for leader in (3, 1):
             cluster.lead(leader)
-            write(cluster, random, with_new_zone=False)
+            write(cluster, random, beside_release=True)
         cluster.start(server, installations[server - 1])
     write(cluster, random)
     before = agreed_state(cluster, may_rebuild=True)

@@ -19,8 +19,10 @@ from rayft.graph.storage.old_zones import restated_change
 from rayft.graph.storage.stored.roots import open_root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.unchanged import are_identical
 from rayft.graph.values.temporal.values import offset_seconds, temporal_text
 from rayft.graph.values.temporal.vector import OFFSET
+from rayft.graph.values.vector import Vector
 from tests.support.block_store import BlockStore
 from tests.unit.graph.engine_support import Graph
 
@@ -81,9 +83,6 @@ def test_a_backup_verifies_whose_digest_has_the_offsets_of_a_later_pytz():
         check_digest(root, digest(graph_with(stored("Europe/Berlin", 0)).root).hex())
 
 
-def test_a_bulk_update_replaces_lists_of_times_whose_offsets_have_seconds():
-    graph = Graph("UNWIND range(1, 300) AS i CREATE ({i: i})")
-    at = "datetime('1880-05-01T00:00[Europe/Berlin]') + duration({minutes: n.i})"
-    for _ in range(2):
-        graph.run(f"MATCH (n) SET n.times = [{at}]")
-    assert graph.column("MATCH (n) RETURN DISTINCT n.times[0].offset") == ["+00:53:28"]
+def test_a_bulk_update_compares_times_whose_offsets_have_seconds():
+    old, new = ([decode_value(stored("Europe/Berlin", 3_208, days))] for days in (0, 1))
+    assert not are_identical(Vector.from_values([old]), Vector.from_values([new])).any()
