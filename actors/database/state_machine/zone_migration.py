@@ -117,13 +117,14 @@ class ZoneMigration:
         for of_nodes in (True, False):
             start: int | None = 0
             while start is not None:
-                write_set, next_id, unknown = restatement(database.head, start, of_nodes=of_nodes)
-                if unknown:
+                step = restatement(database.head, start, of_nodes=of_nodes)
+                write_set = step.write_set
+                if unknown := step.unknown_zones:
                     raise GraphError(f"the leader lacks the zone {min(unknown)} (upgrade pytz)")
                 applied_count = self._replica.restated_count
                 yield not write_set.steps or self._propose(database, write_set)
                 if not write_set.steps or self._replica.restated_count > applied_count:
-                    start = next_id
+                    start = step.next_id
         names: set[str] = set()
         for data in self._history(database):
             names |= old_zone_names(data)
