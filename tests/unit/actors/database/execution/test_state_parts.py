@@ -34,7 +34,8 @@ OTHERS = {
         epoch is_checked _time_ms _command_after _last_compared _restored_at _written_at
         _dropped_count restated_count migrated_past_index last_write_index""",
     "of a write that is under way": """
-        dangling has_duplicates pending staged restore_parts check _fragments _gathered _led""",
+        dangling has_duplicates pending staged restore_parts check _fragments _gathered _led
+        _applying""",
     "of a move, whose database counts in the group that holds it": "arrivals transit",
     "of open transactions, or kept for a second for them": "replaced_views",
     "a function that hears of each entry, and keeps states only for running reads": "_listener",
