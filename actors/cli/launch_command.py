@@ -19,7 +19,7 @@ from rayft._dataclasses import dataclass
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.launch.help_page import program_name
-from rayft.actors.launch.leftovers import end_descendants
+from rayft.actors.launch.leftovers import end_descendants, reap_children
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
 from rayft.actors.launch.preflight import check_host
 from rayft.actors.platform.prctl import adopt_orphans
@@ -63,6 +63,8 @@ def run_servers(arguments: list[str]) -> None:
         if STARTED_ANEW not in environment:
             # The check is skipped after a re-exec, when our own previous run holds the resources.
             check_host(plan)
+        else:
+            reap_children()
         if options.check_only:
             print(f"all is well: {_how_many(plan)} can start. Nothing was started or written.")
             return

@@ -306,9 +306,9 @@ def _probe(member: Member) -> HeadAnswer | NoHead:
         return NoHead.SILENT
 
 
-def _installation() -> tuple[str, float] | None:
-    """Ray's version on disk and the date of Python's program; None amid an installation."""
+def _installation() -> tuple[str, int] | None:
+    """Ray's version on disk and the inode of Python's program; None amid an installation."""
     try:
-        return version("ray"), os.stat(sys.executable).st_mtime
+        return version("ray"), os.stat(sys.executable).st_ino
     except (PackageNotFoundError, OSError):
         return None

@@ -14,7 +14,7 @@ from contextlib import suppress
 
 import psutil
 
-__all__ = ["end_descendants"]
+__all__ = ["end_descendants", "reap_children"]
 
 ROUNDS_MAX = 10
 
@@ -33,3 +33,10 @@ def end_descendants() -> None:
             with suppress(OSError):
                 os.kill(process, signal.SIGKILL)
         killed |= living
+
+
+def reap_children() -> None:
+    """Collect the children that ended before a re-exec, whose zombies would pile up."""
+    with suppress(ChildProcessError):
+        while os.waitpid(-1, os.WNOHANG)[0]:
+            continue
