@@ -48,10 +48,15 @@ def cutoff_of(
     if not steps:
         return Cutoff(earliest_ms - retention_ms)
     now_ms = time_after(steps[-1].step_ms)
+    # A step back may undo, or be undone by, a jump at a change of leader, which nobody measures.
+    # So it counts only if it undoes measured steps, and this server has the resulting clock.
+    sizes = [step.step_ms for step in steps]
+    if min(sizes) < 0 and (now_ms is None or min(accumulate(sizes)) < -SKEW_MS):
+        return Cutoff()
     if now_ms is None:
         # This server may have any of the clocks. Assume the one by which the least time has passed.
         passed_ms = max(steps[-1].time_ms, _by_last_clock(past.latest, steps))
-        times = accumulate((step.step_ms for step in reversed(steps)), initial=earliest_ms)
+        times = accumulate(reversed(sizes), initial=earliest_ms)
         now_ms = min((t for t in times if t >= passed_ms - SKEW_MS), default=steps[-1].time_ms)
     return Cutoff(now_ms - retention_ms, steps)
 

@@ -118,7 +118,7 @@ def test_a_wrong_clock_deletes_no_past_and_keeps_none(bench: History, change, wr
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("clocks", [[120], [2 * HOUR], [YEARS], [-2 * HOUR], [YEARS, 0]], ids=str)
+@pytest.mark.parametrize("clocks", [[120], [2 * HOUR], [YEARS], [YEARS, 0]], ids=str)
 def test_states_expire_on_time_after_steps(bench: History, clocks: list[int]) -> None:
     first = bench.put("a")
     _, second = bench.put("b")
@@ -147,6 +147,18 @@ def test_a_step_brings_no_state_back_for_another_leader(bench: History, wrong: i
     step(bench, YEARS)
     hand_over(bench, wrong)
     assert (code(bench.at(first)), values(bench.at(second))) == ("PastUnavailable", ["a", "b"])
+
+
+@pytest.mark.extended
+@WRONG
+@pytest.mark.parametrize(("there", "back"), [(step, hand_over), (hand_over, step)])
+def test_half_of_a_detour_expires_nothing(bench: History, there, back, wrong: int) -> None:
+    """Only one of the clock's two changes is measured."""
+    bookmarks = [bench.put(name)[1] for name in "ab"]
+    for change, seconds in ((there, wrong), (back, 0)):
+        change(bench, seconds)
+        bookmarks += [bench.put(name)[1] for name in "cd"]
+    assert [code(bench.at(one)) for one in bookmarks] == [""] * 6
 
 
 def test_a_past_expires_although_no_server_runs_for_long(bench: History) -> None:
