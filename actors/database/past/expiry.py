@@ -25,16 +25,26 @@ class Cutoff(NamedTuple):
 
     def is_after(self, mark: Mark) -> bool:
         """Whether the state that ended at ``mark`` has expired."""
+        earlier = [step for step in self.steps if step.log_index < mark.log_index]
+        if earlier and mark.time_ms < earlier[-1].time_ms - SKEW_MS:
+            return False  # another leader has written it, whose clock has not made the step
         return _by_last_clock(mark, self.steps) < self.time_ms
 
-    def readings_ms(self) -> list[int]:
-        """The cutoff by each clock since, the newest first. The last clock was in force then."""
-        times = [self.time_ms]
+    @property
+    def lowest_ms(self) -> int:
+        """The cutoff by the slowest of the clocks. An earlier moment is too old by all of them."""
+        changes = (-step.step_ms for step in reversed(self.steps))
+        return min(accumulate(changes, initial=self.time_ms))
+
+    @property
+    def shown_ms(self) -> int:
+        """The cutoff by the clock that was in force at that time."""
+        time_ms = self.time_ms
         for step in reversed(self.steps):
-            if times[-1] >= step.time_ms:
+            if time_ms >= step.time_ms:
                 break
-            times.append(times[-1] - step.step_ms)
-        return times
+            time_ms -= step.step_ms
+        return time_ms
 
 
 def cutoff_of(

@@ -119,7 +119,7 @@ class RetentionWindow(NamedTuple):
     def oldest_ms(self) -> int:
         cutoff = self.cutoff
         oldest = self.past.oldest
-        return cutoff.readings_ms()[-1] if cutoff.is_after(oldest) else oldest.time_ms
+        return cutoff.shown_ms if cutoff.is_after(oldest) else oldest.time_ms
 
     def resolved(self, moment: PastPosition) -> PastPosition:
         """The bookmark of the one state that a moment names. Raises ``GraphError``.
@@ -133,7 +133,7 @@ class RetentionWindow(NamedTuple):
                 yield reading
             yield Reading(reading.log_index, self.now_ms)
 
-        if moment.value < min(self.cutoff.readings_ms()):
+        if moment.value < self.cutoff.lowest_ms:
             raise self._too_old(moment)
         found = states_at(moment.value, read, _IDLE_MS_MAX)
         bookmarks = [past.bookmark(index, self.group) for index in found.indexes]

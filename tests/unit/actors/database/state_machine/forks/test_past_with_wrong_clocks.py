@@ -161,6 +161,16 @@ def test_half_of_a_detour_expires_nothing(bench: History, there, back, wrong: in
     assert [code(bench.at(one)) for one in bookmarks] == [""] * 6
 
 
+@pytest.mark.extended
+def test_a_former_leaders_step_expires_no_later_state(bench: History) -> None:
+    step(bench, YEARS)
+    hand_over(bench, 0)
+    bench.now += 2 * HOUR
+    _, bookmark = bench.put("a")
+    bench.put("b")
+    assert values(bench.at(bookmark)) == ["a"]
+
+
 def test_a_past_expires_although_no_server_runs_for_long(bench: History) -> None:
     bench.put("a")
     bench.put("b")
