@@ -225,7 +225,7 @@ def _root_of(arguments: Sequence[str]) -> Path:
     roots = filter(None, [root, last_start.last_directory(), at_boot.boot_directory()])
     used = [one for one in roots if _daemons(one)]
     running = [one for one in used if any(files.is_kept() for files in _daemons(one).values())]
-    return (*running, *used, root)[0]
+    return (*running, *used, last_start.last_directory() or root)[0]
 
 
 def _daemons(root: Path) -> dict[int, DaemonFiles]:

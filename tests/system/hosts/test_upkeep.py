@@ -12,7 +12,7 @@ import pytest
 from tests.system.cluster.running import eventually
 from tests.system.hosts import why_not
 from tests.system.hosts.environments import NEWER_PYTHON, add_newer_python, newer_python
-from tests.system.hosts.upkeep import Operator, operated
+from tests.system.hosts.upkeep import Operator, operated, recipe
 
 pytestmark = [
     pytest.mark.slow,
@@ -123,4 +123,26 @@ def test_no_head_ends_the_server_of_another_host() -> None:
         with operator.step("the head returns with no tables and another token"):
             change = "rm -r ray && export RAY_AUTH_TOKEN=another"
             return_after(change, "refuses this host's token")
-        assert int(second.run("du", "-sk", "/tmp").split()[0]) < 500
+        assert int(second.run("sh", "-c", "du -sk /tmp/rayft-*").split()[0]) < 500
+
+
+def test_the_first_host_returns_with_a_damaged_and_then_an_empty_disk() -> None:
+    with operated(hosts=3) as operator:
+        first, second, third = operator.members
+        before = operator.servers() | {1: 0}
+        with operator.step("the head's tables are damaged"):
+            damage = "find rayft/data/ray -name 'MANIFEST*' -exec truncate --size=9 {} +"
+            said = first.run("bash", "-lc", f"rayft stop && {damage} && rayft start")
+            assert "its last start has failed" in said, said
+            operator.type("healthy")
+        with operator.step("the host returns with an empty disk"):
+            first.cut_power()
+            first.switch_on()
+            first.run("sh", "-c", "cd rayft/data && rm -r ray server_1*")
+            first.run("bash", "-lc", "rayft start; rayft stop")
+        assert operator.servers() | {1: 0} == before
+        with operator.step("a new server takes its place"):
+            operator.cluster.write_members({2: second.address, 3: third.address, 4: first.address})
+            lines = recipe("replace_host").replace("on $OLD_HOST", "#")  # as its comment says
+            operator.type(lines, OLD_ID=1, NEW_ID=4, NEW_HOST=first.address)
+            operator.wait_until_united()
