@@ -116,10 +116,12 @@ class AgentTools:
             indexes[entity].append(name)
         if not any(indexes.values()):
             return f"{limits.table(read(_SCAN, words=words).json_data())}\n{_SCANNED}"
-        phrases = " ".join(map(_phrase, words))
-        return limits.table(read(_SEARCH, indexes, words=phrases).json_data())
+        terms = " ".join(map(_term, words))
+        return limits.table(read(_SEARCH, indexes, words=terms).json_data())
 
 
-def _phrase(word: str) -> str:
+def _term(word: str) -> str:
     """Quote a word, so that none of it is an operator of the full-text query language."""
+    if word.isascii() and word.isidentifier() and word not in ("AND", "OR", "NOT", "TO"):
+        return word  # with the analyzer 'code', a phrase would match only the whole identifier
     return '"' + word.replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -138,6 +138,17 @@ def test_search_takes_plain_words(db):
     assert "Cut at 1 " in tools.search(words, 1)
 
 
+def test_search_finds_a_part_of_an_identifier(db):
+    db.query("CREATE (:Symbol {name: 'JSONDecodeError'}), (:Symbol {name: 'raw_decode_all'})")
+    db.query(
+        "CREATE FULLTEXT INDEX FOR (n:Symbol) ON EACH [n.name] "
+        "OPTIONS {indexConfig: {`fulltext.analyzer`: 'code'}}"
+    )
+    tools = AgentTools(db, None, LIMITS, 60)
+    assert "JSONDecodeError" in tools.search("DecodeError", 1)
+    assert "raw_decode_all" in tools.search("OR NOT RAW_DECODE TO AND", 1)
+
+
 def test_mistakes_are_reported_at_the_start(db, tmp_path, monkeypatch, capsys):
     monkeypatch.chdir(tmp_path)
     for arguments, words in {
