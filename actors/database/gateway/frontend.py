@@ -12,6 +12,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.gateway.cluster.client import READ_ONLY_BIT
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.connections.admission import Visitor
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
@@ -29,11 +30,7 @@ if TYPE_CHECKING:
     from rayft.actors.database.gateway.connections.pages import Pages
     from rayft.actors.database.gateway.http.query_api import QueryApi
 
-__all__ = ["READ_ONLY_BIT", "Frontend"]
-
-# This bit is set in the number of a read-only connection. Each request carries that number, by
-# which the server of a shared directory refuses the connection's writes.
-READ_ONLY_BIT = 1 << 40
+__all__ = ["Frontend"]
 
 
 class Frontend:

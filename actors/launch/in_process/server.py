@@ -21,7 +21,7 @@ from rayft.actors.base.logs import OwnLog, new_thread
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import QueryThreads
 from rayft.actors.database.execution.spill_files import SpillFiles
-from rayft.actors.database.gateway.frontend import READ_ONLY_BIT
+from rayft.actors.database.gateway.cluster.client import READ_ONLY_BIT
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests

@@ -402,6 +402,15 @@ def test_a_reader_joins_and_keeps_no_writer_out(root, other):
             assert "shared" in other.open()
 
 
+def test_the_port_of_a_reader_routes_no_driver_to_a_port_that_writes(root):
+    with rayft.open(root, shared=True) as db, rayft.open(root, read_only=True) as reader:
+        db.serve()
+        with neo4j.GraphDatabase.driver(reader.serve().replace("bolt", "neo4j")) as driver:
+            assert driver.execute_query("RETURN 1").records
+            with pytest.raises(neo4j.exceptions.ClientError, match="read access mode"):
+                driver.execute_query("CREATE ()")
+
+
 def test_an_unreadable_directory_is_called_so(root, other):
     rayft.open(root).close()
     other.ask("(export := __import__('rayft.actors.cli.transfer.export_command', {}, {}, 'x'))")

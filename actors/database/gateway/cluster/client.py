@@ -17,6 +17,7 @@ from rayft.graph.errors import GraphError
 __all__ = [
     "CLUSTER",
     "NOBODY",
+    "READ_ONLY_BIT",
     "TRUSTED",
     "Client",
     "Login",
@@ -26,6 +27,9 @@ __all__ = [
     "metadata_of",
 ]
 
+# This bit is set in the number of a read-only connection. Each request carries that number, by
+# which the server of a shared directory refuses the connection's writes.
+READ_ONLY_BIT = 1 << 40
 _PACKER = Packer()
 
 

@@ -25,7 +25,7 @@ from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
-from rayft.actors.database.gateway.cluster.client import NOBODY, Client
+from rayft.actors.database.gateway.cluster.client import NOBODY, READ_ONLY_BIT, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
 from rayft.actors.database.gateway.cluster.nearness import Whereabouts
 from rayft.actors.database.gateway.cluster.routing_table import home_routing_table
@@ -330,6 +330,9 @@ class Session:
         delivery = yield from self._delivery.locator.locate(self.client, database)
         whereabouts = Whereabouts.of(request.routing, self.client.round_trip_ms)
         table = yield from delivery.routing_table(request.db or database, whereabouts)
+        if self.client.number & READ_ONLY_BIT:  # the advertised port may accept writes
+            for role in table["servers"]:
+                role["addresses"] = [self.client.gateway_address]
         self._succeed({"rt": table if request.db else home_routing_table(table, self._greeting)})
 
     # ----------------------------------------------------------------- transactions
