@@ -206,11 +206,16 @@ def _with_last_flags(arguments: Sequence[str]) -> list[str]:
     options = parse(flags)
     if options != parse([f"--durability_directory={options.durability_directory}"]):
         return list(arguments)
-    last = last_start.read_start(_root_of(flags))
+    root = _root_of(flags)
+    last = last_start.read_start(root)
     if last is None:
         return list(arguments)
     last.restore_environment()
-    return [*last.arguments, *(word for word in arguments if word == at_boot.FLAG)]
+    repeated = [*last.arguments, *(word for word in arguments if word == at_boot.FLAG)]
+    recorded = parse([word for word in repeated if word != at_boot.FLAG]).durability_directory
+    if recorded != root:  # the directory was moved; of two equal flags, the last one counts
+        repeated.append(f"--durability_directory={root}")
+    return repeated
 
 
 def _has_flag(arguments: Sequence[str], name: str) -> bool:

@@ -93,3 +93,16 @@ def test_plain_stop_and_start_mean_the_last_start(
     assert daemon._with_last_flags(["--port=1"]) == ["--port=1"]
     assert daemon._with_last_flags([]) == [at_boot.FLAG, *flags]
     assert (Path.cwd(), os.environ["KEPT"]) == (tmp_path, "a\n'b' exec")
+
+
+@pytest.mark.parametrize("named", [[], ["--durability_directory=rayft_data"]])
+def test_a_moved_directory_starts_at_its_new_place(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, named: list[str]
+) -> None:
+    monkeypatch.setattr(os, "environ", {"HOME": str(tmp_path)})
+    monkeypatch.chdir(tmp_path)
+    flags = ["--server_id=2", "--coordination_config_file=c.json", *named]
+    last_start.remember(flags, tmp_path / "rayft_data")
+    moved = (tmp_path / "rayft_data").rename(tmp_path / "moved")
+    options = daemon.parse(daemon._with_last_flags([f"--durability_directory={moved}"]))
+    assert (options.server_id, options.durability_directory) == (2, moved)
