@@ -19,8 +19,9 @@ from typing import Any
 
 from ray.exceptions import RayError
 
-from rayft.actors.database.rpc.host_secrets import certificate_files, ray_certificate
+from rayft.actors.database.rpc.host_secrets import ray_certificate
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.server.secrets_watch import SecretsWatch
 
 __all__ = ["RenewalTurn", "wait_for_renewal"]
 
@@ -68,15 +69,19 @@ class RenewalTurn:
 
 
 def wait_for_renewal(
-    server_id: int, actors: Callable[[], Sequence[Introduction]], stopping: threading.Event
+    server_id: int,
+    bolt_files: tuple[str, str],
+    actors: Callable[[], Sequence[Introduction]],
+    stopping: threading.Event,
 ) -> bool:
     """Wait until this host is to restart. Returns False without TLS, or once it stops anyway."""
     of_ray = ray_certificate()
+    secrets = SecretsWatch(bolt_files)
     turn = RenewalTurn(server_id)
     while of_ray is not None and not stopping.wait(POLL_SECONDS):
         now = time.time()
         is_expired = now > of_ray.validity.expires
-        if not of_ray.needs_restart(certificate_files(), now):
+        if not secrets.report(now).needs_restart:
             turn = RenewalTurn(server_id)
         elif turn.has_come(_statuses(actors()), time.monotonic(), is_expired=is_expired):
             return not stopping.is_set()

@@ -700,7 +700,9 @@ class Supervisor:
         def actors() -> list[Introduction]:
             return [*self._introductions(), *self._neighbours.known()]
 
-        if wait_for_renewal(self._plan.servers[0].member.server_id, actors, self.stopping):
+        server_id = self._plan.servers[0].member.server_id
+        bolt_files = self._plan.bolt.certificate_file, self._plan.bolt.key_file
+        if wait_for_renewal(server_id, bolt_files, actors, self.stopping):
             self._renew_node("this host restarts, so that Ray reads the renewed certificate")
 
     def _renew(self, servers: list[Child], gateways: list[Child]) -> None:

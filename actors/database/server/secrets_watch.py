@@ -44,6 +44,7 @@ class SecretsReport:
     problems: list[str] = field(default_factory=list)
     transitions: list[str] = field(default_factory=list)
     needs_restart: bool = False  # see ``launch/ray_renewal.py``
+    can_restart: bool = True  # whether the host would come back with these secrets
 
     def add(self, kind: str, validity: Validity, *, may_warn: bool = True) -> None:
         is_ending = may_warn and validity.is_ending(self.now)
@@ -55,6 +56,7 @@ class SecretsReport:
     def add_unusable(self, reason: object) -> None:
         if text := " ".join(str(reason).split()):
             self.problems.append(f"it could not start again: {text}")
+            self.can_restart = False
 
     def storage_items(self) -> list[tuple[str, Any]]:
         items = {
@@ -79,6 +81,7 @@ class SecretsWatch:
                 check(report)
             except RayftError as error:
                 report.add_unusable(error)
+        report.needs_restart &= report.can_restart
         return report
 
     def _check_bolt(self, report: SecretsReport) -> None:
@@ -87,11 +90,13 @@ class SecretsWatch:
             self._bolt.refresh()
             report.add("bolt", self._bolt.loaded.validity)
             report.add_unusable(self._bolt.problem)
+            report.can_restart &= self._bolt.loaded.validity.expires > report.now
 
 
 def _check_token(report: SecretsReport) -> None:
     old = host_secrets.old_token()
     if host_secrets.next_token() and old != ray_token().strip():
+        report.can_restart = False
         report.problems.append(
             f"it takes another token at its next start, {_LOCKED_OUT}: put the present token into "
             f"{OLD_TOKEN_FILE}"

@@ -9,6 +9,7 @@ import threading
 import time
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from unittest.mock import Mock
 
 import pytest
 import trustme
@@ -29,6 +30,7 @@ from rayft.actors.database.rpc.host_secrets import (
 )
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.secrets_watch import SecretsWatch
+from rayft.actors.launch import ray_renewal
 
 ADDRESS = "127.0.0.1"
 DAY = 86_400
@@ -264,3 +266,23 @@ def test_a_second_authority_is_shown(data):
     assert "rayft restart --rolling" in report().problems[0]
     start(data)
     assert (report().problems, report().transitions) == ([], ["trusts 2 certificate authorities"])
+
+
+@pytest.mark.parametrize("obstacle", ["", "expired", "missing", "token"])
+def test_a_host_restarts_by_itself_only_if_it_would_come_back(data, monkeypatch, obstacle):
+    start_with_tls(data, days=(-1, 7))
+    issue(data)
+    (data / "bolt").mkdir()
+    issue(data / "bolt", days=(-1, 5 if obstacle == "expired" else 100))
+    bolt_files = (f"{data}/bolt/host_tls/host.crt", f"{data}/bolt/host_tls/host.key")
+    if obstacle == "missing":
+        os.remove(bolt_files[1])
+    if obstacle == "token":
+        take_step(data, "a", "b", "")
+    later = time.time() + 8 * DAY
+    assert SecretsWatch(bolt_files).report(later).needs_restart == (not obstacle)
+
+    clock = Mock(time=lambda: later, monotonic=Mock(side_effect=[0, 100]))
+    monkeypatch.setattr(ray_renewal, "time", clock)
+    stopping = Mock(wait=Mock(side_effect=[False, False, True]), is_set=lambda: False)
+    assert ray_renewal.wait_for_renewal(1, bolt_files, list, stopping) == (not obstacle)
