@@ -377,6 +377,8 @@ def _without_patterns(node: s.Reduce, pair: s.Variable, types: Types) -> s.Reduc
         own = {*bound_variables(part)} if isinstance(part, s.Expression) else set()
         if not isinstance(part, PATTERNS) and not (own and own & named_in_patterns(part)):
             unknown.update(own)
+            # An inner loop may have no element, so it guards its body like an unknown test.
+            tests = [*tests, *map(s.Variable, own)]
             guarded = {id(operand): more for operand, more in conditions_of(part)}
             return with_children(
                 part, lambda child: move(child, tests + guarded.get(id(child), []))

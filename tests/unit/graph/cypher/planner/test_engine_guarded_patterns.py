@@ -38,6 +38,9 @@ _GUARDS = [
     "any(x IN [1, 2] WHERE n.total >= x AND @ > 1)",
     "reduce(s = 0, x IN [1, 2] | CASE WHEN n.total < x THEN s ELSE s + @ END)",
     "reduce(s = 0, x IN [1, 2] | CASE WHEN s < 9 AND n.total >= x THEN s + @ ELSE s END)",
+    "reduce(s = 0, x IN [n.total] | s + size([y IN range(1, x) WHERE 2 / x > 0 AND @ > 0]))",
+    "reduce(s = 0, x IN [n.total] | reduce(u = s, y IN range(1, x) | "
+    "CASE WHEN 2 / x > 0 THEN u + @ END))",
 ]
 _PLACES = [
     "RETURN @ ORDER BY n.total",
