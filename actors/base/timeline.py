@@ -95,8 +95,11 @@ def _stretches(readings: Iterable[Reading]) -> list[_Stretch]:
     for reading in readings:
         index, time_ms, step_ms = reading
         if found and step_ms:
-            found[-1].readings.append(Reading(index, time_ms - step_ms))
-            found[-1].end_ms = max(found[-1].end_ms, time_ms - step_ms)
+            before_ms = time_ms - step_ms
+            if before_ms < found[-1].end_ms - SKEW_MS:
+                before_ms = found[-1].end_ms  # the stretch has the times of another leader's clock
+            found[-1].readings.append(Reading(index, before_ms))
+            found[-1].end_ms = max(found[-1].end_ms, before_ms)
         if not found or step_ms or time_ms < found[-1].end_ms - SKEW_MS:
             found.append(_Stretch([], time_ms, time_ms, step_ms))
         found[-1].readings.append(reading)
