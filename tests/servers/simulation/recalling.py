@@ -99,8 +99,9 @@ class Recalling(Tenants):
             if failure.code != codes.PAST_UNAVAILABLE:
                 raise
             world = self.world
-            # A server whose clock is wrong may refuse a state for the time being.
-            is_excused = world.clients.working and bool(
+            # A server whose clock is wrong may refuse a state for the time being. A moment
+            # stays ambiguous after the clock is corrected.
+            is_excused = (world.clients.working or "ambiguous" in failure.message) and bool(
                 world.trace.count["clock step"] or world.trace.count["clock jump"]
             )
             if not is_excused and (world.swarm.past_seconds > 1 or "future" in failure.message):
