@@ -2,7 +2,8 @@
 
 An import looks its rows up before it writes them, so another client may create the same entity in
 between. Such a *rival* has a higher id than all entities that the lookup could see. Only those few
-are read, so an import that runs alone pays almost nothing.
+are read, so an import that runs alone pays almost nothing. An explicit transaction or a branch
+takes its ids before it commits, so its entities may be missed.
 """
 
 from __future__ import annotations
