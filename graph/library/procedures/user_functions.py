@@ -33,6 +33,7 @@ from rayft.graph.values.references import (
     tighten,
 )
 from rayft.graph.values.temporal.from_python import PYTHON_TEMPORALS, temporal_from_python
+from rayft.graph.values.temporal.user_zones import with_engine_zone, with_user_zone
 from rayft.graph.values.vector import Chunk
 
 __all__ = [
@@ -53,14 +54,13 @@ _PLAIN = (
     type(None),
     bool,
     Date,
-    DateTime,
     Duration,
     Time,
     Point,
     NumberVector,
     UUID,
 )
-_CONTAINERS = frozenset([list, dict, Node, Relationship, Path])
+_COPIED = frozenset([list, dict, Node, Relationship, Path, DateTime])
 _INTEGERS = range(-(1 << 63), 1 << 63)
 
 # (context, arguments) -> value
@@ -151,14 +151,14 @@ def _copied(value: Any) -> Any:
     """Deep-copy a value's lists and maps, so that a user's code cannot modify stored data."""
     kind = type(value)
     if kind is list:
-        return list(value) if _CONTAINERS.isdisjoint(map(type, value)) else [*map(_copied, value)]
+        return list(value) if _COPIED.isdisjoint(map(type, value)) else [*map(_copied, value)]
     if kind is dict:
         return {key: _copied(member) for key, member in value.items()}
     if kind is Node or kind is Relationship:
         return replace(value, properties=_copied(value.properties))
     if kind is Path:
         return Path(tuple(map(_copied, value.nodes)), tuple(map(_copied, value.relationships)))
-    return value
+    return with_user_zone(value) if kind is DateTime else value
 
 
 def _chunk(outputs: tuple[tuple[str, str], ...], rows: list[list[Any]]) -> Chunk:
@@ -238,6 +238,8 @@ def _converted(name: str, value: Any, depth: int) -> Any:
         return str.__str__(value)  # ``str`` can give the name of an enum's member
     if isinstance(value, float):
         return float(value)
+    if isinstance(value, DateTime):
+        return with_engine_zone(value)
     if isinstance(value, _PLAIN):
         return value
     if isinstance(value, int) and value in _INTEGERS:
@@ -250,7 +252,7 @@ def _converted(name: str, value: Any, depth: int) -> Any:
         nodes = tuple(node.id for node in value.nodes)
         return PathRef(nodes, tuple(each.id for each in value.relationships))
     if isinstance(value, PYTHON_TEMPORALS):
-        return temporal_from_python(value)
+        return _converted(name, temporal_from_python(value), depth)
     if isinstance(value, (bytes, bytearray)):
         return bytes(value)
     if depth and isinstance(value, (list, tuple)):

@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.values.temporal.values import date_time_of_instant
+from rayft.graph.values.temporal.values import PinnedZone, date_time_of_instant
 
 __all__ = ["PYTHON_TEMPORALS", "temporal_from_python"]
 
@@ -38,7 +38,7 @@ def _date_time(value: datetime, nanoseconds: int) -> DateTime:
         # ``fold`` marks the second occurrence of the hour that repeats when clocks go back. Convert
         # by the instant, because the driver's conversion would choose the first occurrence.
         microseconds = (value - _EPOCH) // timedelta.resolution
-        is_named = isinstance(value.tzinfo, ZoneInfo)
+        is_named = isinstance(value.tzinfo, ZoneInfo | PinnedZone)
         zone = value.tzinfo if is_named else timezone(value.utcoffset() or timedelta())
         return date_time_of_instant(microseconds * 1000 + nanoseconds, zone)
     moment = DateTime.from_native(value)
