@@ -37,6 +37,7 @@ from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.errors import ErrorText, GraphError, LimitError
 from rayft.graph.gds.writing import is_blind
+from rayft.graph.storage.base.zone_codec import may_mislead_release, writing_for_release
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import CreateIndex, Step, WriteSet
@@ -225,6 +226,9 @@ class CommitPipeline:
                 check_index_formats(indexes, self._log_format)
             if not part.encoded:
                 part.encoded = pack(write_set) or encode(write_set, matrices=True)
+            if self._log_format < formats.ZONE_OFFSETS and may_mislead_release(part.encoded):
+                with writing_for_release():
+                    part.encoded = pack(write_set) or encode(write_set, matrices=True)
             check_size(size := size + len(part.encoded))
             is_large = size > limits.LONG_WRITE_BYTES_MIN and write.may_become_long
             if is_large and self._would_stage(self.database, size):
