@@ -127,6 +127,9 @@ class OneMachine:
 
     witnesses = voters
 
+    def entry_failed(self, index: int) -> None:
+        self.failed_index = index
+
     def post_applied(self, *news: Any) -> None:
         pass
 

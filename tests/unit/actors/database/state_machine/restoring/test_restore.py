@@ -10,6 +10,7 @@ import pytest
 from machines import GATEWAY, Machines
 
 from rayft.actors.base import limits
+from rayft.actors.base.errors import EntryFailed
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Backup, Commit, Pull, Request, Restore
@@ -493,5 +494,5 @@ def test_a_damaged_end_in_the_log(machines: Machines) -> None:
     command = decode(join([proposal.payloads[0][1]])[0])
     wrong = replace(command, size=len(data) - 1)  # type: ignore[type-var]
     machines.append((EntryKind.COMMAND, encode(wrong)))  # type: ignore[arg-type]
-    with pytest.raises(CorruptionError):
+    with pytest.raises(EntryFailed, match="completes a restore"):
         machines.feed(2)
