@@ -97,6 +97,8 @@ def test_metrics(gateway: GatewayProcess) -> None:
         'rayft_member_voter{server="3"}': 0,
         'rayft_member_lag{server="1"}': 0,
         'rayft_member_lag{server="2"}': 3,
+        'rayft_secret_problems{server="1"}': 0,
+        'rayft_secret_transitions{server="1"}': 0,
     }
     assert float(numbers['rayft_bolt_request_seconds_count{outcome="Success",request="Run"}']) == 3
 
