@@ -14,6 +14,7 @@ from typing import NamedTuple
 SLOWDOWN_MAX = 3
 # Shorter times are mostly noise.
 _SECONDS_MIN = 0.010
+_ERROR_SECONDS_MAX = 15
 _REPEATS = 2
 _THREAD = ThreadPoolExecutor(1)
 
@@ -45,12 +46,18 @@ def verdict(statement, current, release, seconds_max, *, timed) -> Verdict:
     before = running.result()
     if before.status == "stopped" and now.status in ("stopped", "answered"):
         return Verdict("too long for the release")
+    if before.status == "stopped":  # it may have been on its way to the same error
+        before = release.run(statement, _ERROR_SECONDS_MAX)
     patience = max(seconds_max, (SLOWDOWN_MAX + 1) * before.seconds)
     if now.status == "stopped" and patience > seconds_max:
         now = current.run(statement, patience)
     pairs = [(before, now)]
     if now.seconds < _SECONDS_MIN or not timed:
         generated = current.run(statement, patience, generated=True)
+        if generated.status == "stopped":
+            earlier = release.run(statement, patience / SLOWDOWN_MAX, generated=True)
+            if earlier.status != "stopped":
+                return Verdict("SLOWER", f"generated code was stopped after {patience} s")
         if _difference(before, generated):  # the release's two execution paths may differ, too
             pairs.append((release.run(statement, patience, generated=True), generated))
     for expected, outcome in pairs:

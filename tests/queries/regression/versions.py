@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import pickle
+import select
 import subprocess
 import sys
 from dataclasses import dataclass, field, replace
@@ -24,6 +25,7 @@ class Statement:
     check: str = ""  # of a statement that writes to a large graph, one that reads the result
     # The statement that leaves the graph on which this one runs. With None, the graph is empty.
     after: Statement | None = field(default=None, repr=False)
+    must_answer: bool = False  # without it, the statements after it would show nothing
 
 
 class Outcome(NamedTuple):
@@ -36,7 +38,7 @@ def script(statements) -> Statement | None:
     """Let statements follow one another, and return the last."""
     last = None
     for statement in statements:
-        last = replace(statement, after=last)
+        last = replace(statement, after=last, must_answer=True)
     return last
 
 
@@ -78,6 +80,8 @@ class Version:
         }
         pickle.dump(request | options, self._process.stdin)
         self._process.stdin.flush()
+        readable, _, _ = select.select([self._process.stdout], [], [], _LOAD_SECONDS_MAX)
+        assert readable, f"no answer to {statement}"
         return Outcome(*json.loads(self._process.stdout.readline()))
 
     def _state_after(self, last):
@@ -88,7 +92,8 @@ class Version:
             statement = statement.after
         for statement in reversed(missing):
             number = len(self._states)
-            self.run(statement, _LOAD_SECONDS_MAX, keep_as=number)
+            outcome = self.run(statement, _LOAD_SECONDS_MAX, keep_as=number)
+            assert outcome.status == "answered" or not statement.must_answer, (statement, outcome)
             self._states[statement] = number
         return self._states[last]
 

@@ -97,6 +97,7 @@ if __name__ == "__main__":
     sys.path.insert(0, source)
     import rayft
 
+    assert rayft.__file__.startswith(source)
     threading.excepthook = lambda raised: fail(raised.exc_value)
     clients = Clients(rayft.open(directory))
     MIXES[int(number)](clients)

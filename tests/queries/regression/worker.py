@@ -26,6 +26,7 @@ from rayft.graph.cypher import codegen  # noqa: E402
 from rayft.graph.cypher.runtime.budget import TIMED_OUT  # noqa: E402
 from rayft.graph.errors import GraphError  # noqa: E402
 from rayft.graph.storage.store import IdAllocator, Root  # noqa: E402
+from rayft.graph.values.temporal.values import zone_name  # noqa: E402
 
 NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 # Of a larger graph, only the counters and the statement's own check are compared.
@@ -39,12 +40,18 @@ def new_engine():
     return library_engine({name: registration}, QuerySettings(user_functions=True), None)
 
 
+def is_timing(key, value):
+    return isinstance(value, int | float) and DURATION.search(key)
+
+
 def plain(value):
     """A value without ids, durations and the order of keys, all of which may differ."""
     if isinstance(value, list | tuple):
         return [plain(item) for item in value]
     if isinstance(value, dict):
-        return {key: plain(value[key]) for key in sorted(value) if not DURATION.search(key)}
+        return {key: plain(value[key]) for key in sorted(value) if not is_timing(key, value[key])}
+    if isinstance(value, DateTime):  # the class of its zone is no part of the answer
+        return value.iso_format(), zone_name(value.tzinfo)
     if isinstance(value, float):
         return float(f"{value:.9g}")  # a sum depends on the order of its terms
     match type(value).__name__:
