@@ -322,7 +322,9 @@ def stop(arguments: Sequence[str]) -> int:
             "Name the server's --durability_directory.",
             file=sys.stderr,
         )
-        return NOT_DONE_STATUS
+        # Scripts also run "rayft stop && rayft start" on a new host.
+        others = filter(None, [last_start.last_directory(), at_boot.boot_directory()])
+        return NOT_DONE_STATUS if any(map(_daemons, others)) else 0
     status = 0
     last_start.point_to(root)
     if (booted := at_boot.boot_directory()) and booted.resolve() == root.resolve():

@@ -79,6 +79,7 @@ def test_plain_stop_and_start_mean_the_last_start(
     flags = ["--server_id=2", "--coordination_config_file=c.json", f"--durability_directory={data}"]
     monkeypatch.setattr(os, "environ", {**os.environ, "HOME": str(tmp_path), "KEPT": "a\n'b' exec"})
     monkeypatch.chdir(tmp_path)
+    assert daemon.stop([]) == 0  # nothing was ever started on this host
     at_boot.remember(flags, data)
     if not by_older_release:
         last_start.remember([at_boot.FLAG, *flags], data)
