@@ -63,19 +63,19 @@ avg(input :: INTEGER | FLOAT | DURATION) :: FLOAT | DURATION
 collect(input :: ANY) :: LIST<ANY>
     A list of the values, without nulls.
 count(input :: ANY) :: INTEGER
-    The number of values that are not null; count(*) that of rows.
+    The number of values that are not null; count(*) counts rows.
 max(input :: ANY) :: ANY
     The greatest value.
 min(input :: ANY) :: ANY
     The least value.
 percentileCont(input :: FLOAT, percentile :: FLOAT) :: FLOAT
-    The value below which a part of all values lies, interpolated.
+    The percentile (0.0 to 1.0) of the values, with linear interpolation.
 percentileDisc(input :: INTEGER | FLOAT, percentile :: FLOAT) :: INTEGER | FLOAT
-    The value nearest to a percentile among those that occur.
+    The percentile (0.0 to 1.0) of the values, without interpolation.
 stDev(input :: FLOAT) :: FLOAT
-    The standard deviation of a population of which the values are a sample.
+    The sample standard deviation.
 stDevP(input :: FLOAT) :: FLOAT
-    The standard deviation of the values.
+    The population standard deviation.
 sum(input :: INTEGER | FLOAT | DURATION) :: INTEGER | FLOAT | DURATION
     The sum.
 """

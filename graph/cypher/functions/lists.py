@@ -46,15 +46,15 @@ coll.distinct(list :: LIST<ANY>) :: LIST<ANY>
 coll.flatten(list :: LIST<ANY>, depth = 1 :: INTEGER) :: LIST<ANY>
     The elements of a list and of the lists in it, down to the given depth.
 coll.indexOf(list :: LIST<ANY>, value :: ANY) :: INTEGER
-    The place of the first element that equals a value, from 0 on; -1 if there is none.
+    The index of the first element that equals a value, from 0 on; -1 if there is none.
 coll.insert(list :: LIST<ANY>, index :: INTEGER, value :: ANY) :: LIST<ANY>
-    The list with a value put in at a place.
+    Inserts a value into a list at an index.
 coll.max(list :: LIST<ANY>) :: ANY
     The last element in the order of values; null if one is null.
 coll.min(list :: LIST<ANY>) :: ANY
     The first element in the order of values.
 coll.remove(list :: LIST<ANY>, index :: INTEGER) :: LIST<ANY>
-    The list without the element at a place.
+    Removes the element at an index.
 coll.sort(list :: LIST<ANY>) :: LIST<ANY>
     The elements in the order of values, as ORDER BY puts them.
 tail(input :: LIST<ANY>) :: LIST<ANY>

@@ -36,11 +36,11 @@ FAMILY.describe(
     "Numeric",
     """
 abs(input :: INTEGER | FLOAT) :: INTEGER | FLOAT
-    A number without its sign.
+    The absolute value.
 ceil(input :: FLOAT) :: FLOAT
-    The least whole number that is not less than a number.
+    Rounds a number up to a whole number.
 floor(input :: FLOAT) :: FLOAT
-    The greatest whole number that is not greater than a number.
+    Rounds a number down to a whole number.
 isNaN(input :: INTEGER | FLOAT) :: BOOLEAN
     Whether a number is NaN.
 round(value :: FLOAT, precision = 0 :: INTEGER | FLOAT, mode = HALF_UP :: STRING) :: FLOAT

@@ -58,11 +58,11 @@ _FORMS = {
     "List": """
 reduce(accumulator :: VARIABLE = initial :: ANY, variable :: VARIABLE IN list :: \
 LIST<ANY> | expression :: ANY) :: ANY
-    A value that an expression makes anew of itself and each element of a list.
+    Folds a list: evaluates the expression for each element, and returns the final accumulator.
 """,
     "Load CSV": """
 file() :: STRING
-    The whole path of the file that LOAD CSV reads.
+    The full path of the file that LOAD CSV reads.
 linenumber() :: INTEGER
     The number of the line that LOAD CSV has read.
 """,
@@ -75,7 +75,7 @@ property_exists(element :: NODE | RELATIONSHIP, propertyKeyName :: STRING) :: BO
 all(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN
     Whether a predicate holds for all elements of a list.
 any(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN
-    Whether a predicate holds for an element of a list.
+    Whether a predicate holds for at least one element of a list.
 exists(input :: ANY) :: BOOLEAN
     Whether a pattern is in the graph, or a property is not null.
 none(variable :: VARIABLE IN list :: LIST<ANY> WHERE predicate :: ANY) :: BOOLEAN

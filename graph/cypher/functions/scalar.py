@@ -82,50 +82,52 @@ timestamp(input = null :: ANY) :: INTEGER
 toBoolean(input :: STRING | BOOLEAN | INTEGER) :: BOOLEAN
     A value as a boolean; null for a string that says neither true nor false.
 toBooleanOrNull(input :: ANY) :: BOOLEAN
-    As toBoolean, and null for what has no such value.
+    As toBoolean, but returns null if the value cannot be converted.
 toFloat(input :: STRING | INTEGER | FLOAT) :: FLOAT
-    A value as a floating point number; null for a string that is none.
+    Converts a value to a float; null for a string that is not a number.
 toFloatOrNull(input :: ANY) :: FLOAT
-    As toFloat, and null for what has no such value.
+    As toFloat, but returns null if the value cannot be converted.
 toInt(input :: STRING | BOOLEAN | INTEGER | FLOAT) :: INTEGER
     An older name of toInteger.
 toInteger(input :: STRING | BOOLEAN | INTEGER | FLOAT) :: INTEGER
-    A value as an integer, without its fraction; null for a string that is no number.
+    Converts a value to an integer by truncation; null for a string that is not a number.
 toIntegerOrNull(input :: ANY) :: INTEGER
-    As toInteger, and null for what has no such value.
+    As toInteger, but returns null if the value cannot be converted.
 valueType(input :: ANY) :: STRING
     The narrowest type that a value has, such as INTEGER NOT NULL.
 """,
     replaced={"toInt": "toInteger"},
 )
-FAMILY.describe("Numeric", "rand() :: FLOAT\n    A random number from 0 to 1, without 1 itself.")
+FAMILY.describe(
+    "Numeric", "rand() :: FLOAT\n    A random number from 0 (inclusive) to 1 (exclusive)."
+)
 FAMILY.describe(
     "String",
     """
 toString(input :: ANY) :: STRING
     A number, boolean, point or temporal value as text.
 toStringOrNull(input :: ANY) :: STRING
-    As toString, and null for what has no text.
+    As toString, but returns null if the value cannot be converted.
 """,
 )
 FAMILY.describe(
     "List",
     """
 toBooleanList(input :: LIST<ANY>) :: LIST<BOOLEAN>
-    Each element by toBooleanOrNull.
+    Converts each element with toBooleanOrNull.
 toFloatList(input :: LIST<ANY>) :: LIST<FLOAT>
-    Each element by toFloatOrNull.
+    Converts each element with toFloatOrNull.
 toIntegerList(input :: LIST<ANY>) :: LIST<INTEGER>
-    Each element by toIntegerOrNull.
+    Converts each element with toIntegerOrNull.
 toStringList(input :: LIST<ANY>) :: LIST<STRING>
-    Each element by toStringOrNull.
+    Converts each element with toStringOrNull.
 """,
 )
 FAMILY.describe(
     "Predicate",
     """
 isEmpty(input :: STRING | LIST<ANY> | MAP) :: BOOLEAN
-    Whether there is nothing in a string, list or map.
+    Whether a string, list or map is empty.
 """,
 )
 

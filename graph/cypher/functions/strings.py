@@ -37,29 +37,29 @@ FAMILY.describe(
     "String",
     """
 btrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING
-    The string without any of the characters, or without blanks, at both ends.
+    Removes leading and trailing whitespace, or the given characters.
 left(original :: STRING, length :: INTEGER) :: STRING
     The first characters of a string.
 lower(input :: STRING) :: STRING
     The string in lower case.
 ltrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING
-    The string without any of the characters, or without blanks, at its beginning.
+    Removes leading whitespace, or the given characters.
 normalize(input :: STRING, normalForm = NFC :: STRING) :: STRING
     The string in a normal form of Unicode: NFC, NFD, NFKC or NFKD.
 replace(original :: STRING, search :: STRING, replace :: STRING, limit = null :: INTEGER) :: STRING
-    The string with each occurrence of one text replaced by another, or the first few.
+    Replaces every occurrence of a substring, or at most limit occurrences.
 string.indexOf(input :: STRING, lookup :: STRING) :: INTEGER
     Where a text first occurs in a string, from 0 on; -1 if it does not.
 string.regexReplace(original :: STRING, regex :: STRING, replacement :: STRING) :: STRING
-    The string with all that matches a regular expression replaced; $1 is the first group.
+    Replaces each match of a regular expression; $1 is the first group.
 string.join(list :: LIST<STRING>, delimiter :: STRING) :: STRING
-    The strings of a list in one, with a text between them.
+    Joins a list of strings with a delimiter.
 reverse(input :: STRING | LIST<ANY>) :: STRING | LIST<ANY>
     The characters of a string, or the elements of a list, in reverse order.
 right(original :: STRING, length :: INTEGER) :: STRING
     The last characters of a string.
 rtrim(input :: STRING, trimCharacterString = ' ' :: STRING) :: STRING
-    The string without any of the characters, or without blanks, at its end.
+    Removes trailing whitespace, or the given characters.
 split(original :: STRING, splitDelimiters :: STRING | LIST<STRING>) :: LIST<STRING>
     The parts of a string between delimiters.
 substring(original :: STRING, start :: INTEGER, length = null :: INTEGER) :: STRING
@@ -69,7 +69,7 @@ toLower(input :: STRING) :: STRING
 toUpper(input :: STRING) :: STRING
     The string in upper case.
 trim(input :: STRING) :: STRING
-    The string without blanks at both ends. trim(LEADING c FROM s), with TRAILING or BOTH, cuts a
+    Removes whitespace from both ends. trim(LEADING c FROM s), with TRAILING or BOTH, cuts a
     given character instead.
 upper(input :: STRING) :: STRING
     The string in upper case.
@@ -78,7 +78,7 @@ startsWith(string :: STRING, part :: STRING) :: BOOLEAN
 endsWith(string :: STRING, part :: STRING) :: BOOLEAN
     Whether a string ends with another one: ENDS WITH as a function.
 contains(string :: STRING, part :: STRING) :: BOOLEAN
-    Whether a string has another one in it: CONTAINS as a function.
+    Whether a string contains a substring: CONTAINS as a function.
 """,
 )
 FAMILY.describe(

@@ -80,13 +80,13 @@ for _name, _result in _RESULTS.items():
     A {_result} from text, a map of fields or another temporal value; without an argument, now. A
     pattern such as 'dd.MM.yyyy HH:mm' tells how the text is to be read.
 {_name}.realtime(timezone = {_DEFAULT}) :: {_result}
-    When the statement began; it does not go on while a statement runs.
+    When the statement began; it is constant while a statement runs.
 {_name}.statement(timezone = {_DEFAULT}) :: {_result}
     When the statement began.
 {_name}.transaction(timezone = {_DEFAULT}) :: {_result}
     When the transaction began.
 {_name}.truncate(unit :: STRING, input = {_DEFAULT}, fields = null :: MAP) :: {_result}
-    A temporal value cut to a unit such as 'month' or 'hour', with fields set in what was cut.
+    Truncates a value to a unit such as 'month' or 'hour', then sets the given fields.
 """,
     )
 FAMILY.describe(
@@ -100,13 +100,13 @@ duration(input :: ANY, pattern = null :: STRING) :: DURATION
     A duration from text such as 'P1M2DT3H', from a map of fields, or from text of a pattern such as
     'h:mm'.
 duration.between(from :: ANY, to :: ANY) :: DURATION
-    The time between two moments in months, days and seconds.
+    The duration between two times in months, days and seconds.
 duration.inDays(from :: ANY, to :: ANY) :: DURATION
-    The time between two moments in whole days.
+    The duration between two times in whole days.
 duration.inMonths(from :: ANY, to :: ANY) :: DURATION
-    The time between two moments in whole months.
+    The duration between two times in whole months.
 duration.inSeconds(from :: ANY, to :: ANY) :: DURATION
-    The time between two moments in seconds.
+    The duration between two times in seconds.
 """,
 )
 

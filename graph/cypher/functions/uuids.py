@@ -29,7 +29,7 @@ FAMILY.describe(
 uuid(value :: STRING | INTEGER, leastSignificantBits = null :: INTEGER) :: UUID
     A UUID from its text, or from its two halves as INTEGERs.
 uuid.random() :: UUID
-    A UUID of the present time and random bits, so that later ones order behind earlier ones; uuid()
+    A UUID of the present time and random bits, so that later ones sort after earlier ones; uuid()
     is the same.
 uuid.leastSignificantBits(uuid :: UUID) :: INTEGER
     The last 64 bits of a UUID.

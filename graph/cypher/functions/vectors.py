@@ -50,17 +50,17 @@ vector(vectorValue :: STRING | LIST<INTEGER | FLOAT>, dimension :: INTEGER, \
 coordinateType :: STRING) :: VECTOR
     A vector of numbers of one type: INTEGER8, INTEGER16, INTEGER32, INTEGER, FLOAT32 or FLOAT.
 vector_dimension_count(vector :: VECTOR) :: INTEGER
-    How many numbers a vector has.
+    The dimension of a vector.
 vector_distance(a :: VECTOR, b :: VECTOR, metric :: STRING) :: FLOAT
-    How far two vectors are apart: EUCLIDEAN, EUCLIDEAN_SQUARED, MANHATTAN, COSINE, DOT or HAMMING.
+    The distance of two vectors: EUCLIDEAN, EUCLIDEAN_SQUARED, MANHATTAN, COSINE, DOT or HAMMING.
 vector_norm(vector :: VECTOR, metric :: STRING) :: FLOAT
-    How long a vector is: EUCLIDEAN or MANHATTAN.
+    The norm of a vector: EUCLIDEAN or MANHATTAN.
 vector.similarity.cosine(a :: VECTOR | LIST<INTEGER | FLOAT>, \
 b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
-    How alike the directions of two vectors are, from 0 to 1.
+    The cosine similarity of two vectors, scaled from 0 to 1.
 vector.similarity.euclidean(a :: VECTOR | LIST<INTEGER | FLOAT>, \
 b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
-    How near two vectors are to each other, from 0 to 1.
+    The Euclidean similarity of two vectors, from 0 to 1.
 """,
 )
 

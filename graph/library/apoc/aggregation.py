@@ -41,7 +41,7 @@ def last(rows: Rows) -> Any:
 
 @AGGREGATION.aggregate(
     "apoc.agg.nth(value :: ANY, offset :: INTEGER) :: ANY",
-    "The value at a place, from 0 on; -1 is the last one. Nulls are not counted.",
+    "The value at a zero-based index; -1 is the last one. Nulls are not counted.",
 )
 def nth(rows: Rows) -> Any:
     found = _given(rows)
@@ -94,7 +94,7 @@ def product(rows: Rows) -> Any:
     return result
 
 
-@AGGREGATION.aggregate("apoc.agg.median(value :: ANY) :: ANY", "The middle one of all numbers.")
+@AGGREGATION.aggregate("apoc.agg.median(value :: ANY) :: ANY", "The median of the numbers.")
 def median(rows: Rows) -> float | None:
     found = _numbers(rows)
     middle = found[(len(found) - 1) // 2 : len(found) // 2 + 1]
@@ -118,7 +118,7 @@ def _parts(rows: Rows) -> Sequence[float]:
 @AGGREGATION.aggregate(
     "apoc.agg.percentiles(value :: INTEGER | FLOAT, "
     "percentiles = [0.5, 0.75, 0.9, 0.95, 0.99] :: LIST<FLOAT>) :: LIST<ANY>",
-    "The values that these parts of all values do not exceed.",
+    "The given percentiles of the values.",
 )
 def percentiles(rows: Rows) -> list[Any]:
     found = _numbers(rows)
@@ -145,7 +145,7 @@ def summary(rows: Rows) -> dict[str, Any]:
 
 @AGGREGATION.aggregate(
     "apoc.agg.graph(element :: ANY) :: MAP",
-    "The different nodes and relationships in paths, lists, maps and values. Relationships do not "
+    "The distinct nodes and relationships in paths, lists, maps and values. Relationships do not "
     "bring their nodes.",
 )
 def graph(rows: Rows) -> dict[str, list[Any]]:

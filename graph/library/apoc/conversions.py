@@ -79,7 +79,7 @@ def to_relationships(value: Any) -> list[Any]:
 
 
 @CONVERSIONS.function(
-    "apoc.convert.toSet(list :: ANY) :: LIST<ANY>", "The different elements of a list."
+    "apoc.convert.toSet(list :: ANY) :: LIST<ANY>", "The distinct elements of a list."
 )
 @walks
 def to_distinct(value: Any) -> list[Any]:
@@ -243,7 +243,7 @@ def from_json(text: str, path: str | None = None) -> Any:
 @CONVERSIONS.function(
     "apoc.convert.fromJsonMap(map :: STRING, path = '' :: STRING, pathOptions = null :: "
     "LIST<STRING>) :: MAP",
-    "The map that a JSON text means, or the one at a path such as $.a[0].",
+    "The map parsed from JSON text, or the one at a path such as $.a[0].",
 )
 def from_json_map(text: str, path: str | None, options: Any) -> dict[str, Any] | None:
     found = from_json(text, path)
@@ -255,7 +255,7 @@ def from_json_map(text: str, path: str | None, options: Any) -> dict[str, Any] |
 @CONVERSIONS.function(
     "apoc.convert.fromJsonList(list :: STRING, path = '' :: STRING, pathOptions = null :: "
     "LIST<STRING>) :: LIST<ANY>",
-    "The list that a JSON text means, or the one at a path such as $.a[0].",
+    "The list parsed from JSON text, or the one at a path such as $.a[0].",
 )
 def from_json_list(text: str, path: str | None, options: Any) -> list[Any] | None:
     found = from_json(text, path)
@@ -270,7 +270,7 @@ def _property_json(context: Context, node: Any, key: str, path: str | None) -> A
 @CONVERSIONS.function(
     "apoc.convert.getJsonProperty(node :: NODE, key :: STRING, path = '' :: STRING, "
     "pathOptions = null :: LIST<STRING>) :: ANY",
-    "The value that a node's property means as JSON.",
+    "The value parsed from a node's JSON property.",
     context=True,
 )
 def json_property(context: Context, node: Any, key: str, path: str | None, options: Any) -> Any:
@@ -280,7 +280,7 @@ def json_property(context: Context, node: Any, key: str, path: str | None, optio
 @CONVERSIONS.function(
     "apoc.convert.getJsonPropertyMap(node :: NODE, key :: STRING, path = '' :: STRING, "
     "pathOptions = null :: LIST<STRING>) :: MAP",
-    "The map that a node's property means as JSON.",
+    "The map parsed from a node's JSON property.",
     context=True,
 )
 def json_property_map(context: Context, node: Any, key: str, path: str | None, options: Any) -> Any:

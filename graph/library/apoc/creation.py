@@ -262,7 +262,7 @@ def uuid_base64(context: Context) -> str:
 
 
 @CREATION.function(
-    "apoc.create.uuidHexToBase64(uuid :: STRING) :: STRING", "A UUID that is text in Base64."
+    "apoc.create.uuidHexToBase64(uuid :: STRING) :: STRING", "Converts a hex UUID to Base64."
 )
 def to_base64(text: str) -> str:
     return base64.urlsafe_b64encode(UUID(text).bytes).decode().rstrip("=")
@@ -270,7 +270,7 @@ def to_base64(text: str) -> str:
 
 @CREATION.function(
     "apoc.create.uuidBase64ToHex(base64Uuid :: STRING) :: STRING",
-    "A UUID that is in Base64 as text.",
+    "Converts a Base64 UUID to hex.",
 )
 def from_base64(text: str) -> str:
     return str(UUID(bytes=base64.urlsafe_b64decode(text + "==")))

@@ -110,7 +110,7 @@ def from_iso(time: str) -> int:
 
 @DATES.function(
     "apoc.date.convert(time :: INTEGER, unit :: STRING, toUnit :: STRING) :: INTEGER",
-    "A time in one unit as one in another.",
+    "Converts a timestamp to another unit.",
 )
 def convert(time: int, unit: str, other: str) -> int:
     return _whole(time * _unit(unit), _unit(other))
@@ -119,7 +119,7 @@ def convert(time: int, unit: str, other: str) -> int:
 @DATES.function(
     "apoc.date.add(time :: INTEGER, unit :: STRING, addValue :: INTEGER, addUnit :: STRING) :: "
     "INTEGER",
-    "A time in one unit, and another added that may have its own.",
+    "Adds an amount in `addUnit` to a timestamp in `unit`.",
 )
 def add(time: int, unit: str, value: int, other: str) -> int:
     return time + convert(value, other, unit)
@@ -221,7 +221,7 @@ def format_duration(value: Any, format: str) -> str:
 @DATES.function(
     f"apoc.temporal.toZonedTemporal(time :: STRING, format = '{_FORMAT}' :: STRING, "
     "timezone = 'UTC' :: STRING) :: ZONED DATETIME",
-    "The moment that a text means by a pattern, in a time zone.",
+    "Parses a date-time by a pattern, in a time zone.",
 )
 def to_zoned(time: str, format: str, zone: str) -> DateTime:
     moment = moment_of(date_pattern(format, legacy=True).read(time), _zone(zone))

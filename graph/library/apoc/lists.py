@@ -160,7 +160,7 @@ def _zip(first: List, second: List) -> list[list[Any]]:
 
 @LISTS.function(
     "apoc.coll.zip(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
-    "Pairs of elements at the same places of two lists.",
+    "Pairs of elements at the same index of two lists.",
 )
 def zipped(first: List, second: List | None) -> list[list[Any]] | None:
     if second is None:
@@ -170,7 +170,7 @@ def zipped(first: List, second: List | None) -> list[list[Any]] | None:
 
 @LISTS.procedure(
     "apoc.coll.zipToRows(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: (value :: LIST<ANY>)",
-    "A row for each pair of elements at the same places of two lists.",
+    "A row for each pair of elements at the same index of two lists.",
 )
 def zip_to_rows(call: Call, first: List, second: List) -> Iterator[tuple[Any]]:
     yield from ((pair,) for pair in _zip(first, second))
@@ -370,7 +370,7 @@ def _is_nested(value: Any) -> bool:
 
 @LISTS.function(
     "apoc.coll.indexOf(coll :: LIST<ANY>, value :: ANY) :: INTEGER",
-    "The place of the first element with a value; -1 if there is none.",
+    "The index of the first element with a value; -1 if there is none.",
     nulls=True,
 )
 @demands(lambda coll, value: ELEMENT_BYTES * check_size([coll, value]) if _is_nested(value) else 0)
@@ -403,7 +403,7 @@ def _counts(coll: List | None) -> list[dict[str, Any]]:
 
 @LISTS.function(
     "apoc.coll.frequencies(coll :: LIST<ANY>) :: LIST<ANY>",
-    "Each different element as a map of item and count.",
+    "Each distinct element as a map of item and count.",
     nulls=True,
 )
 @walks
@@ -445,7 +445,7 @@ def duplicates_with_count(coll: List | None) -> list[dict[str, Any]]:
 
 
 @LISTS.function(
-    "apoc.coll.toSet(coll :: LIST<ANY>) :: LIST<ANY>", "The different elements.", vector=DISTINCT
+    "apoc.coll.toSet(coll :: LIST<ANY>) :: LIST<ANY>", "The distinct elements.", vector=DISTINCT
 )
 @walks
 def to_set(values: List) -> list[Any]:
@@ -454,7 +454,7 @@ def to_set(values: List) -> list[Any]:
 
 @LISTS.function(
     "apoc.coll.union(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
-    "The different elements of two lists.",
+    "The distinct elements of two lists.",
     nulls=True,
     vector=DISTINCT,
 )
@@ -479,7 +479,7 @@ def union_all(first: List | None, second: List | None) -> List | None:
 
 @LISTS.function(
     "apoc.coll.subtract(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
-    "The different elements of the first list that the second does not have.",
+    "The distinct elements of the first list that the second does not have.",
     vector=PlainLists(lambda a, b: dict.fromkeys(_lacking(a, b)), selects=True),
 )
 @walks
@@ -501,7 +501,7 @@ def remove_all(first: List, second: List | None) -> list[Any]:
 
 @LISTS.function(
     "apoc.coll.intersection(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
-    "The different elements that both lists have.",
+    "The distinct elements that both lists have.",
     nulls=True,
     vector=PlainLists(lambda a, b: dict.fromkeys(filter({*b}.__contains__, a)), selects=True),
 )
@@ -513,7 +513,7 @@ def intersection(first: List | None, second: List | None) -> list[Any]:
 
 @LISTS.function(
     "apoc.coll.disjunction(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
-    "The different elements that only one of the lists has.",
+    "The distinct elements that only one of the lists has.",
     nulls=True,
 )
 @walks
@@ -569,7 +569,7 @@ def _unpack(items: List, levels: int, found: list[Any]) -> None:
 
 @LISTS.function(
     "apoc.coll.set(coll :: LIST<ANY>, index :: INTEGER, value :: ANY) :: LIST<ANY>",
-    "The list with another value at a place.",
+    "Replaces the element at an index.",
 )
 def with_value(coll: List, index: int, value: Any) -> List:
     if value is None or not 0 <= index < len(coll):
@@ -579,7 +579,7 @@ def with_value(coll: List, index: int, value: Any) -> List:
 
 @LISTS.function(
     "apoc.coll.insert(coll :: LIST<ANY>, index :: INTEGER, value :: ANY) :: LIST<ANY>",
-    "The list with a value put in at a place.",
+    "Inserts a value into a list at an index.",
 )
 def insert(coll: List, index: int, value: Any) -> List:
     return coll if value is None else insert_all(coll, index, [value])
@@ -587,7 +587,7 @@ def insert(coll: List, index: int, value: Any) -> List:
 
 @LISTS.function(
     "apoc.coll.insertAll(coll :: LIST<ANY>, index :: INTEGER, values :: LIST<ANY>) :: LIST<ANY>",
-    "The list with values put in at a place.",
+    "Inserts values into a list at an index.",
 )
 def insert_all(coll: List, index: int, values: List | None) -> List:
     if not values or not 0 <= index <= len(coll):
@@ -598,7 +598,7 @@ def insert_all(coll: List, index: int, values: List | None) -> List:
 
 @LISTS.function(
     "apoc.coll.remove(coll :: LIST<ANY>, index :: INTEGER, length = 1 :: INTEGER) :: LIST<ANY>",
-    "The list without some elements from a place on.",
+    "Removes `length` elements, starting at an index.",
 )
 def remove(coll: List, index: int, length: int) -> List:
     if not 0 <= index < len(coll) or length <= 0:
@@ -644,7 +644,7 @@ def combinations(context: Context, coll: List | None, fewest: int, most: int) ->
 
 @LISTS.function(
     "apoc.coll.sort(coll :: LIST<ANY>) :: LIST<ANY>",
-    "The list in order.",
+    "The sorted list.",
     nulls=True,
     vector=SORTED,
 )
@@ -655,7 +655,7 @@ def ordered(coll: List | None) -> list[Any]:
 
 @LISTS.function(
     "apoc.coll.sortText(coll :: LIST<STRING>, conf = {} :: MAP) :: LIST<ANY>",
-    "Strings in the order of a dictionary.",
+    "Sorts strings alphabetically.",
     nulls=True,
 )
 @prints
@@ -696,7 +696,7 @@ def _sorted_by(coll: List, names: List, read: Callable[[Any], dict[str, Any]]) -
 
 @LISTS.function(
     "apoc.coll.sortNodes(coll :: LIST<NODE>, prop :: STRING) :: LIST<ANY>",
-    "Nodes by a property, the greatest first, or the least if its name begins with ^.",
+    "Sorts nodes by a property, descending, or ascending if its name begins with ^.",
     nulls=True,
     context=True,
 )
@@ -706,7 +706,7 @@ def ordered_nodes(context: Context, coll: List | None, name: str) -> list[Any]:
 
 @LISTS.function(
     "apoc.coll.sortMaps(list :: LIST<MAP>, prop :: STRING) :: LIST<ANY>",
-    "Maps by a key, the greatest first, or the least if its name begins with ^.",
+    "Sorts maps by a key, descending, or ascending if its name begins with ^.",
     nulls=True,
 )
 @demands(
@@ -721,7 +721,7 @@ def ordered_maps(coll: List | None, name: str) -> list[Any]:
 @LISTS.function(
     "apoc.coll.sortMulti(coll :: LIST<MAP>, orderFields = [] :: LIST<STRING>, "
     "limit = -1 :: INTEGER, skip = 0 :: INTEGER) :: LIST<ANY>",
-    "Maps by several keys, each downwards unless its name begins with ^.",
+    "Sorts maps by keys, each descending unless its name begins with ^.",
 )
 def ordered_by_many(coll: List, names: List | None, limit: int, skip: int) -> list[Any]:
     found = _sorted_by(coll, names or (), lambda item: item)[max(skip, 0) :]

@@ -65,7 +65,7 @@ def from_pairs(pairs: List) -> Map:
 
 @MAPS.function(
     "apoc.map.fromLists(keys :: LIST<STRING>, values :: LIST<ANY>) :: MAP",
-    "A map of keys and of the values at the same places of another list.",
+    "A map of keys and of the values at the same index of another list.",
 )
 def from_lists(keys: List, values: List | None) -> Map | None:
     return None if values is None else _from_lists(keys, values)
@@ -106,7 +106,7 @@ def _grouped(context: Context, values: List, key: str) -> Iterable[tuple[str, An
 
 @MAPS.function(
     "apoc.map.groupBy(values :: LIST<ANY>, key :: STRING) :: MAP",
-    "Maps or entities by a property; of those with the same value the last one.",
+    "Indexes maps or entities by a property; the last one with a value wins.",
     context=True,
 )
 def group_by(context: Context, values: List, key: str) -> Map:
@@ -115,7 +115,7 @@ def group_by(context: Context, values: List, key: str) -> Map:
 
 @MAPS.function(
     "apoc.map.groupByMulti(values :: LIST<ANY>, key :: STRING) :: MAP",
-    "Lists of maps or entities by a property.",
+    "Groups maps or entities by a property.",
     context=True,
 )
 def group_by_multi(context: Context, values: List, key: str) -> Map:
@@ -137,13 +137,15 @@ def values(context: Context, map: Any, keys: List | None, nulls: bool) -> list[A
 
 
 @MAPS.function(
-    "apoc.map.merge(map1 :: MAP, map2 :: MAP) :: MAP", "Two maps in one.", nulls=True, context=True
+    "apoc.map.merge(map1 :: MAP, map2 :: MAP) :: MAP", "Merges two maps.", nulls=True, context=True
 )
 def merge(context: Context, first: Any, second: Any) -> Map:
     return {**properties_from(context, first), **properties_from(context, second)}
 
 
-@MAPS.function("apoc.map.mergeList(maps :: LIST<MAP>) :: MAP", "All maps in one.", context=True)
+@MAPS.function(
+    "apoc.map.mergeList(maps :: LIST<MAP>) :: MAP", "Merges a list of maps.", context=True
+)
 def merge_list(context: Context, maps: List) -> Map:
     found: dict[str, Any] = {}
     for map in maps:
@@ -304,7 +306,7 @@ def update_tree(tree: Map, key: str, data: List) -> Map:
 
 @MAPS.function(
     "apoc.map.flatten(map :: MAP, delimiter = '.' :: STRING) :: MAP",
-    "A map of maps as one, with keys joined by a delimiter.",
+    "Flattens a nested map, with keys joined by a delimiter.",
 )
 @demands(lambda map, delimiter: check_size(map) * (ELEMENT_BYTES + len(delimiter or ".")))
 def flatten(map: Map, delimiter: str | None) -> Map:

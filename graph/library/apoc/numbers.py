@@ -137,7 +137,7 @@ for _name, _combine, _text in (
 ):
     NUMBERS.function(
         f"apoc.number.exact.{_name}(stringA :: STRING, stringB :: STRING) :: STRING",
-        f"{_text} of two numbers that are texts, with all their digits.",
+        f"{_text} of two numbers given as strings, with all their digits.",
     )(_adder(_combine))
 
 ROUNDINGS = {
@@ -190,7 +190,7 @@ def divide(first: str, second: str | None, precision: int, rounding: str) -> str
 @NUMBERS.function(
     "apoc.number.exact.toInteger(string :: STRING, precision = 0 :: INTEGER, "
     "roundingMode = 'HALF_UP' :: STRING) :: INTEGER",
-    "A number that is a text as an integer.",
+    "Parses a numeric string as an integer.",
 )
 def to_integer(text: str, precision: int, rounding: str) -> int:
     return int(_exact(text))
@@ -199,7 +199,7 @@ def to_integer(text: str, precision: int, rounding: str) -> int:
 @NUMBERS.function(
     "apoc.number.exact.toFloat(string :: STRING, precision = 0 :: INTEGER, "
     "roundingMode = 'HALF_UP' :: STRING) :: FLOAT",
-    "A number that is a text as a float.",
+    "Parses a numeric string as a float.",
 )
 def to_float(text: str, precision: int, rounding: str) -> float:
     return float(_rounded(_exact(text), precision, rounding))
@@ -229,7 +229,9 @@ _ROMANS = (
 )
 
 
-@NUMBERS.function("apoc.number.arabicToRoman(number :: ANY) :: STRING", "A number as MMXXIV.")
+@NUMBERS.function(
+    "apoc.number.arabicToRoman(number :: ANY) :: STRING", "A number in Roman numerals."
+)
 def to_roman(number: Any) -> str | None:
     left = int(number) if type(number) in (int, float) else 0
     if not 0 < left < 4000:
@@ -242,7 +244,7 @@ def to_roman(number: Any) -> str | None:
 
 
 @NUMBERS.function(
-    "apoc.number.romanToArabic(romanNumber :: STRING) :: INTEGER | FLOAT", "MMXXIV as 2024."
+    "apoc.number.romanToArabic(romanNumber :: STRING) :: INTEGER | FLOAT", "Parses Roman numerals."
 )
 def from_roman(text: str) -> int:
     rest, found = text.upper(), 0
@@ -319,7 +321,7 @@ NUMBERS.function("apoc.math.minDouble() :: FLOAT", "The least positive float.")(
 
 @NUMBERS.function(
     "apoc.bitwise.op(a :: INTEGER, operator :: STRING, b :: INTEGER) :: INTEGER",
-    "Bits of integers combined: &, |, ^, ~, <<, >>, >>> or and, or, xor, not.",
+    "A bitwise operation: &, |, ^, ~, <<, >>, >>> or and, or, xor, not.",
 )
 def bitwise(a: int, operator: str | None, b: int | None) -> int | None:
     name = {"and": "&", "or": "|", "xor": "^", "not": "~"}.get(

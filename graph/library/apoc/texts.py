@@ -64,7 +64,7 @@ def index_of(text: str, lookup: str | None, start: int, end: int) -> int:
 @TEXTS.function(
     "apoc.text.indexesOf(text :: STRING, lookup :: STRING, from = 0 :: INTEGER, "
     "to = -1 :: INTEGER) :: LIST<ANY>",
-    "All places where a string occurs in another one.",
+    "The indexes of all occurrences of a substring.",
 )
 def indexes_of(text: str, lookup: str | None, start: int, end: int) -> list[int]:
     found: list[int] = []
@@ -92,14 +92,14 @@ def _replaced(context: Context, text: str, pattern: str | None, new: str | None)
 for _name in ("replace", "regreplace"):
     TEXTS.function(
         f"apoc.text.{_name}(text :: STRING, regex :: STRING, replacement :: STRING) :: STRING",
-        "The string with what matches a regular expression replaced; $1 is the first group.",
+        "Replaces each match of a regular expression; $1 is the first group.",
         context=True,
     )(_replaced)
 
 
 @TEXTS.function(
     "apoc.text.split(text :: STRING, regex :: STRING, limit = 0 :: INTEGER) :: LIST<ANY>",
-    "The parts of a string between what matches a regular expression.",
+    "Splits a string at the matches of a regular expression.",
     context=True,
 )
 def split(context: Context, text: str, pattern: str | None, limit: int | None) -> Any:
@@ -165,7 +165,7 @@ def regex_groups_by_name(context: Context, text: str | None, pattern: str | None
 
 @TEXTS.function(
     "apoc.text.join(texts :: LIST<STRING>, delimiter :: STRING) :: STRING",
-    "Strings as one, with a delimiter between them.",
+    "Joins strings with a delimiter.",
 )
 @demands(
     lambda texts, between: check_chars(
@@ -188,7 +188,7 @@ def repeat(item: str, count: int) -> str:
 
 @TEXTS.function(
     "apoc.text.format(text :: STRING, params :: LIST<ANY>, language = 'en' :: STRING) :: STRING",
-    "A text with values in its places, such as %s, %05d or %.2f.",
+    "Formats values with placeholders such as %s, %05d or %.2f.",
 )
 @prints
 def fill(text: str, values: Sequence[Any] | None, language: str) -> str:
@@ -201,7 +201,7 @@ def _padding(text: str, count: int, delimiter: str) -> str:
 
 @TEXTS.function(
     "apoc.text.lpad(text :: STRING, count :: INTEGER, delimiter = ' ' :: STRING) :: STRING",
-    "A string filled up to a length at its left.",
+    "Pads a string to a width on the left.",
 )
 @demands(lambda text, count, delimiter: check_chars(count))
 def left_pad(text: str, count: int, delimiter: str) -> str:
@@ -210,7 +210,7 @@ def left_pad(text: str, count: int, delimiter: str) -> str:
 
 @TEXTS.function(
     "apoc.text.rpad(text :: STRING, count :: INTEGER, delimiter = ' ' :: STRING) :: STRING",
-    "A string filled up to a length at its right.",
+    "Pads a string to a width on the right.",
 )
 @demands(lambda text, count, delimiter: check_chars(count))
 def right_pad(text: str, count: int, delimiter: str) -> str:
@@ -340,8 +340,8 @@ _CONVERSIONS: tuple[tuple[str, str, Callable[[str], str]], ...] = (
         "The words of a string as OneName.",
         lambda text: _capital(camel_case(text)),
     ),
-    ("urldecode", "The text of a part of a URL.", unquote_plus),
-    ("urlencode", "The string as a part of a URL.", lambda text: quote_plus(text, safe="*-._")),
+    ("urldecode", "Decodes a URL-encoded string.", unquote_plus),
+    ("urlencode", "URL-encodes a string.", lambda text: quote_plus(text, safe="*-._")),
 )
 for _name, _text, _convert in _CONVERSIONS:
     _argument = "url" if "Url" in _name else "text"
@@ -376,13 +376,13 @@ def bytes_of(text: str, charset: str) -> list[int]:
 
 @TEXTS.function(
     "apoc.text.charAt(text :: STRING, index :: INTEGER) :: INTEGER",
-    "The number of the character at a place.",
+    "The code of the character at an index.",
 )
 def char_at(text: str, index: int | None) -> int | None:
     return None if index is None or not 0 <= index < len(text) else ord(text[index])
 
 
-@TEXTS.function("apoc.text.code(codepoint :: INTEGER) :: STRING", "The character with a number.")
+@TEXTS.function("apoc.text.code(codepoint :: INTEGER) :: STRING", "The character with a code.")
 def character(codepoint: int) -> str | None:
     return chr(codepoint) if 0 <= codepoint <= 0xFFFF else None
 
@@ -395,7 +395,7 @@ def hex_value(value: int) -> str:
 
 @TEXTS.function(
     "apoc.text.hexCharAt(text :: STRING, index :: INTEGER) :: STRING",
-    "The number of the character at a place, in hexadecimal digits.",
+    "The code of the character at an index, in hexadecimal digits.",
 )
 def hex_char_at(text: str, index: int | None) -> str | None:
     found = char_at(text, index)
@@ -471,11 +471,21 @@ def _jaro_winkler(context: Context, first: str, second: str) -> float:
 
 
 for _name, _result, _text, _compare in (
-    ("distance", "INTEGER", "How many letters differ, by Levenshtein.", _levenshtein),
-    ("levenshteinDistance", "INTEGER", "How many letters differ, by Levenshtein.", _levenshtein),
-    ("levenshteinSimilarity", "FLOAT", "From 0 to 1 for equal strings.", _similarity),
-    ("hammingDistance", "INTEGER", "At how many places strings of one length differ.", _hamming),
-    ("jaroWinklerDistance", "FLOAT", "From 0 for equal strings to 1.", _jaro_winkler),
+    ("distance", "INTEGER", "The Levenshtein edit distance.", _levenshtein),
+    ("levenshteinDistance", "INTEGER", "The Levenshtein edit distance.", _levenshtein),
+    (
+        "levenshteinSimilarity",
+        "FLOAT",
+        "The Levenshtein similarity, from 0 to 1 (equal).",
+        _similarity,
+    ),
+    ("hammingDistance", "INTEGER", "The Hamming distance of equally long strings.", _hamming),
+    (
+        "jaroWinklerDistance",
+        "FLOAT",
+        "The Jaro-Winkler distance, from 0 (equal) to 1.",
+        _jaro_winkler,
+    ),
     ("fuzzyMatch", "BOOLEAN", "Whether strings differ in one or two letters at most.", _fuzzy),
 ):
 
@@ -533,7 +543,7 @@ def _soundex(word: str) -> str:
     return found[:4].ljust(4, "0")
 
 
-@TEXTS.function("apoc.text.phonetic(text :: STRING) :: STRING", "How the words sound, by Soundex.")
+@TEXTS.function("apoc.text.phonetic(text :: STRING) :: STRING", "The Soundex codes of the words.")
 def phonetic(text: str) -> str:
     return "".join(map(_soundex, re.split(r"\W+", text)))
 

@@ -87,7 +87,7 @@ for _line in _TABLE.strip().splitlines():
 
 
 @FUNCTIONS.function(
-    "convert.str2object(string :: STRING) :: ANY", "The value that a JSON text means."
+    "convert.str2object(string :: STRING) :: ANY", "The value parsed from JSON text."
 )
 def value_of_json(text: str) -> Any:
     return from_json(text)

@@ -49,7 +49,7 @@ def test_show_functions():
     result = graph.result("SHOW FUNCTIONS")
     assert result.fields == ("name", "category", "description")
     rows = result.rows()
-    assert ("abs", "Numeric", "A number without its sign.") in rows
+    assert ("abs", "Numeric", "The absolute value.") in rows
     assert len(rows) > 140
     assert graph.result("SHOW ALL FUNCTIONS YIELD *").fields[3:5] == ("signature", "isBuiltIn")
     text = "SHOW BUILT IN FUNCTIONS YIELD name, aggregating ORDER BY name DESC LIMIT 3"
