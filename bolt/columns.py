@@ -26,6 +26,7 @@ layout of ``date_time_lists.py``, ``valid`` is sent even without nulls, to signa
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from enum import IntEnum
 from itertools import chain, pairwise
 from typing import Any
@@ -34,7 +35,6 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Date
 
-from rayft._dataclasses import dataclass
 from rayft.bolt.date_time_lists import DateTimeList, pack_date_times, unpack_date_times
 from rayft.bolt.errors import PackStreamError
 from rayft.bolt.framing import frame

@@ -7,12 +7,12 @@ objects.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 from numpy.lib.stride_tricks import sliding_window_view
 
-from rayft._dataclasses import dataclass
 from rayft.bolt.hydration import graph_hook, packer_for
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import skip, unpack

@@ -8,7 +8,7 @@ already.
 
 from __future__ import annotations
 
-from rayft._dataclasses import dataclass
+from dataclasses import dataclass
 
 __all__ = [
     "AUTHENTICATED",

@@ -11,11 +11,10 @@ Source: https://neo4j.com/docs/bolt/current/bolt/message/.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Any, ClassVar
 
-from rayft._dataclasses import dataclass
 from rayft.bolt.errors import PackStreamError, RequestError, UnknownRequestError
 from rayft.bolt.limits import Limits
 from rayft.bolt.packstream import unpack_message, unpack_run

@@ -24,12 +24,12 @@ Source: https://neo4j.com/docs/bolt/current/packstream/.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from struct import Struct
 from struct import error as StructError
 from typing import Any
 from uuid import UUID
 
-from rayft._dataclasses import dataclass
 from rayft.bolt import row_lists
 from rayft.bolt.errors import CutShortError, PackStreamError
 from rayft.bolt.limits import AUTHENTICATED, Limits

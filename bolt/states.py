@@ -33,10 +33,10 @@ https://neo4j.com/docs/bolt/current/appendix/version-5/ and version-4/.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import Enum
 from types import MappingProxyType
 
-from rayft._dataclasses import dataclass
 from rayft.bolt.messages import RequestTag
 from rayft.bolt.versions import Protocol
 

@@ -13,10 +13,9 @@ https://neo4j.com/docs/bolt/current/bolt/message/, and what the official drivers
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from types import MappingProxyType
 from typing import NamedTuple
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["COLUMNS_PATCH", "PREFERENCE", "PROTOCOLS", "Dialect", "Protocol"]
 

@@ -12,8 +12,8 @@ directory, even if it has never met that member. The address or the directory ma
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.config import PORT_MAX, host_key, host_problem, is_loopback
 from rayft.actors.raft.membership import Membership
 

@@ -23,11 +23,10 @@ import os
 import re
 import stat
 from collections.abc import Iterable
-from dataclasses import MISSING, astuple, fields
+from dataclasses import MISSING, astuple, dataclass, fields
 from functools import lru_cache
 from typing import Any, NoReturn
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.limits import READ_LEASE_MS, READ_LEASE_MS_MAX
 

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from io import StringIO
 from itertools import compress, repeat
 from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["RECORD_CHARS_MAX", "BadRecord", "Fault", "Records", "read_records"]

@@ -16,10 +16,9 @@ retained past and the archived log both use these rules.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
 from itertools import pairwise
 from typing import Final, NamedTuple
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["SKEW_MS", "Candidates", "Reading", "states_at", "steps_in"]
 

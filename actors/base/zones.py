@@ -9,8 +9,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-
-from rayft._dataclasses import dataclass
+from dataclasses import dataclass
 
 __all__ = [
     "NAME_RULE",

@@ -14,7 +14,7 @@ import re
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, contextmanager, suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from functools import partial
 from typing import Any
@@ -26,7 +26,6 @@ from neo4j.exceptions import ClientError, DriverError, Neo4jError
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.cli.backup_jobs import BackupJobs, BackupStart, job_name
 from rayft.actors.cli.command_client import (

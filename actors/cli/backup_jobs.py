@@ -6,7 +6,7 @@ import os
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import timedelta
 from functools import partial
 from typing import Any
@@ -14,7 +14,6 @@ from typing import Any
 from msgspec import structs
 from neo4j.exceptions import DriverError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.cli.command_client import driver_with
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.jobs.reports import SECONDS_MAX, JobKind, JobReport, JobState

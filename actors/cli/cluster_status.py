@@ -6,11 +6,10 @@ This is a pure function of the results of SHOW SERVERS, SHOW STORAGE INFO and ot
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from types import MappingProxyType
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.host_report import host_reports, hosts_apart
 from rayft.actors.base.server_notes import NoteKind, notes_of_row
 from rayft.actors.base.zones import ZoneTolerance, worst_of, zone_tolerance

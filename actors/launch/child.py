@@ -12,14 +12,13 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 import psutil
 import ray
 from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.launch.server_plan import ServerPlan

@@ -8,8 +8,8 @@ and secrets agree, whichever servers have been removed.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.config import Member, host_key
 from rayft.actors.launch.head_probe import HeadAnswer, NoHead, obstacle
 

@@ -10,10 +10,10 @@ import json
 import platform
 import socket
 from contextlib import closing
+from dataclasses import dataclass
 from enum import Enum
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import write_host_port
 
 __all__ = [

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.launch.hint_files import read_hints, write_hints
 
 __all__ = ["HeadTables"]

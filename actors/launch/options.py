@@ -34,13 +34,12 @@ import stat
 import sys
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Literal, NoReturn
 
 import click
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import join_host_port
 from rayft.actors.base.config import (
     PORT_MAX,

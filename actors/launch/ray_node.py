@@ -26,10 +26,10 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import Member, host_key, is_loopback
 from rayft.actors.base.errors import RayftError

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from pathlib import Path
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.config import Member
 
 __all__ = ["ServerPlan"]

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.config import refuse_flag, shown
 from rayft.actors.base.zones import NAME_RULE, is_zone_name
 

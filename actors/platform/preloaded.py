@@ -6,12 +6,9 @@ pip may replace their files while they run.
 
 from __future__ import annotations
 
-from rayft._dataclasses import generate_constructors
 from rayft._lazy_modules import import_packages
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 __all__: list[str] = []
 
 import_packages("rayft.graph", "rayft.bolt", "rayft.actors.database")
-# A new leader's first write would otherwise generate dozens of them, while clients wait.
-generate_constructors()

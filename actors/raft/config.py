@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Protocol
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["ELECTION_TIMEOUT_CEILING_MS", "VOTERS_MAX", "CoreConfig", "Randomness"]
 

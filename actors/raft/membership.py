@@ -22,11 +22,10 @@ prevents this by other means may lift the rule (``AddMember.any_id``).
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from struct import Struct
 
-from rayft._dataclasses import dataclass
 from rayft.actors.raft.config import VOTERS_MAX
 from rayft.actors.raft.errors import CodecError
 

@@ -13,10 +13,10 @@ Indexes count from 1; 0 is the empty place before the log, and its term is 0.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import NamedTuple, TypeAlias
 
-from rayft._dataclasses import dataclass
 from rayft.actors.raft.membership import MemberRole, Membership
 
 __all__ = [

@@ -18,11 +18,10 @@ Promises that rest on the disk (votes, acknowledged entries) are only ever found
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import fields
+from dataclasses import dataclass, fields
 from enum import IntEnum
 from typing import NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import Entry, PeerMessage, SnapshotChunk
 

@@ -14,9 +14,9 @@ new fields, and an algorithm must read any option that was added later with ``op
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.algorithms import (
     communities,
     components,

@@ -10,6 +10,7 @@ towards the memory limit ``COPIES``.
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator
+from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise
 from typing import Final
@@ -17,7 +18,6 @@ from weakref import WeakKeyDictionary
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.restricted.view import rules_by_names, stored_root
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.storage.adjacency import FlatAdjacency, Topology

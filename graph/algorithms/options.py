@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.algorithms.projection import Graph
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.references import NodeRef, RelationshipRef

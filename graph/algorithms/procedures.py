@@ -8,13 +8,12 @@ so that ``MATCH (n) CALL pagerank.get() ...`` computes once.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.algorithms.catalogue import (
     ALGORITHMS,
     Algorithm,

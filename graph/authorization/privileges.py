@@ -16,11 +16,11 @@ graph; ``graph/authorization/restricted`` enforces it. The meaning is Neo4j's:
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass
 from enum import Enum
 from functools import cached_property, lru_cache
 from typing import NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.property_conditions import PropertyCondition
 
 __all__ = [

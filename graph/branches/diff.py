@@ -8,11 +8,11 @@ have numbered new ones in its own order.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.branches.cells import Check, changed_cells, changed_names, same_values

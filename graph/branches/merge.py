@@ -21,13 +21,12 @@ survivors. ``merged_constraints.py`` has the conflicts that only show in the mer
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.branches import copies
 from rayft.graph.branches.cells import Check

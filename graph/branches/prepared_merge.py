@@ -8,9 +8,10 @@ for any long write (``storage/write_fork.py``).
 
 from __future__ import annotations
 
+from dataclasses import dataclass
+
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.branches.merge import merge
 from rayft.graph.errors import LimitError
 from rayft.graph.storage.base.distinct import among, distinct

@@ -7,13 +7,12 @@ taken from ``ALGORITHMS``. An adapter declares only the ones that GDS adds or de
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.algorithms.catalogue import ALGORITHMS
 from rayft.graph.algorithms.metrics import METRICS
 from rayft.graph.algorithms.options import Option

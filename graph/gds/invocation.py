@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.algorithms.catalogue import ALGORITHMS, Job, Runner, run_charged
 from rayft.graph.algorithms.node_values import is_present, of_column
 from rayft.graph.algorithms.options import read_options

@@ -15,14 +15,13 @@ part                   what it holds
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import repeat
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.algorithms import node_values
 from rayft.graph.algorithms.projection import PAGE_ROWS, POSITIONS_MAX, Graph
 from rayft.graph.cypher.operators.base import slices

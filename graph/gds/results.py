@@ -7,13 +7,12 @@ its modes, and the options and columns that they add, so an algorithm only says 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import repeat
 from typing import Any, ClassVar
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.algorithms.node_values import as_vector, pieces
 from rayft.graph.algorithms.options import Option
 from rayft.graph.cypher.runtime.procedure import Call

@@ -46,10 +46,9 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Container, Iterable, Mapping, MutableMapping, Sequence
 from copy import copy
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import SchemaError
 from rayft.graph.storage.base.forked_dict import forked
 from rayft.graph.storage.base.nested_values import dotted, top_keys_of

@@ -10,12 +10,11 @@ drop them.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from itertools import chain
 from math import inf
 from typing import Any, Final
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import ANY_TYPE, NODE, RELATIONSHIP, TTL, IndexSpec, Schema
 from rayft.graph.storage.store import Root

@@ -15,7 +15,7 @@ Arrays and vectors handed in are kept, not copied: the caller must not change th
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from itertools import chain, filterfalse
 from operator import is_not
 from typing import Any, NamedTuple, TypeGuard
@@ -24,7 +24,6 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import CypherArgumentError, GraphError, LimitError, SchemaError
 from rayft.graph.limits import (
     LIST_LENGTH_MAX,

@@ -21,13 +21,12 @@ rows an inner ``BatchedStatement`` runs, whose steps are passed to the caller
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import asdict
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.restricted.view import restricted
 from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.binder.clauses import BoundQuery, bind

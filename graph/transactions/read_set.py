@@ -25,12 +25,11 @@ write disturbs them. The same holds for a statement whose only writes are ``gds`
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import field, fields
+from dataclasses import dataclass, field, fields
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import read_by_function
 from rayft.graph.cypher.statements.anchor_values import AnchorFinder, comparable

@@ -9,11 +9,11 @@ one (``breadth.py``, ``between.py``), where a level and a node cost less.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from itertools import pairwise
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.distinct import among, distinct, numbered
 from rayft.graph.storage.reading.interface import GraphReads

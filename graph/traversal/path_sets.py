@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.traversal.breadth import breadth_first_tree, reachable
 from rayft.graph.traversal.cheapest import CheapestPaths
 from rayft.graph.traversal.limits import HeldMemory, SearchBudget

@@ -10,14 +10,13 @@ reaches the user only from a relationship that the search has come to.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import pairwise
 from math import inf
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.storage.adjacency import Edges, Incident

@@ -8,12 +8,12 @@ a search visits the nodes in the same order in a subgraph as in the store.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.adjacency import Edges
 from rayft.graph.storage.base.distinct import numbered, spans
 from rayft.graph.values.vector import BoolArray, IntArray

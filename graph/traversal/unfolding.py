@@ -12,11 +12,10 @@ A large component would need too many states, and raises ``MustListError``.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.base.distinct import distinct, numbered, spans
 from rayft.graph.traversal.components import strong_components
 from rayft.graph.traversal.limits import ARRAY_STEP_WORK, ENTRY_WORK, HeldMemory, SearchBudget

@@ -13,11 +13,10 @@ cubic time (3 s for 2,000 equal ones), so long runs are broken up.
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from math import inf
 
 import regex
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["Translation", "translate"]
 

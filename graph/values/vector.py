@@ -16,6 +16,7 @@ row leaves the engine. Vectors are immutable once made: never write into ``data`
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from enum import IntEnum
 from itertools import repeat
 from operator import is_
@@ -23,8 +24,6 @@ from typing import Any
 
 import numpy as np
 import numpy.typing as npt
-
-from rayft._dataclasses import dataclass
 
 __all__ = [
     "CHUNK_ROWS",

@@ -29,12 +29,12 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import psutil
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.config import ConfigurationError, is_loopback, load_coordination
 from rayft.actors.cli.deployment import at_boot, last_start
 from rayft.actors.cli.deployment.host_probe import is_of_this_host

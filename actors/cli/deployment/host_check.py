@@ -16,14 +16,13 @@ import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 import click
 import yaml
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.config import ConfigurationError, Coordination, Member, load_coordination
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.deployment.host_facts import HostFacts, Problem, differences

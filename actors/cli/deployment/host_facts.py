@@ -10,9 +10,9 @@ from __future__ import annotations
 import json
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.deployment import host_probe
 

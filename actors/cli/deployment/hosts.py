@@ -30,12 +30,12 @@ import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 import yaml
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.deployment.host_facts import HostFacts, differences
 from rayft.actors.cli.deployment.host_probe import is_of_this_host

@@ -11,9 +11,9 @@ import os
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from pathlib import Path
 
-from rayft._dataclasses import dataclass
 from rayft.actors.cli.subcommand import PROGRAM
 
 __all__ = [

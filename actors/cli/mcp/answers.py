@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
 from typing import Any
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["BYTES_MIN", "AnswerLimits"]
 

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.literals import cypher_name
 
 __all__ = ["SchemaNames", "read_schema", "suggestions"]

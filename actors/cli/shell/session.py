@@ -11,7 +11,7 @@ import sys
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import nullcontext
-from dataclasses import field
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -19,7 +19,6 @@ from uuid import uuid4
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.cli.command_client import CommandOutcomeUnknown, Failed
 from rayft.actors.cli.shell.interruption import Interrupted, Interruption
 from rayft.actors.cli.shell.output import FORMATS

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
+from dataclasses import dataclass
 from math import inf
 from typing import Generic, NamedTuple, Protocol, TypeVar
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["FINISHING", "NEW", "NOBODY", "Job", "Owner", "Tenant", "rank_after", "rank_under_way"]
 

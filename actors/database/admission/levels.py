@@ -15,10 +15,9 @@ Beyond that slice, ``places.py`` lets a short statement pass the long ones of it
 from __future__ import annotations
 
 from collections import deque
-from dataclasses import field
+from dataclasses import dataclass, field
 from math import inf
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.admission.job import Tenant
 
 __all__ = ["SLICE_SECONDS", "History", "Predictions", "Run", "level_of"]

@@ -17,13 +17,12 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import chain
 from math import inf
 from operator import attrgetter
 from typing import Generic, TypeVar, cast
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.admission.job import Job
 from rayft.actors.database.admission.levels import SLICE_SECONDS, History, Run, level_of
 from rayft.actors.database.admission.line import Line

@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 from urllib.parse import urlsplit
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.formats import appendable
 

@@ -11,10 +11,9 @@ locked out. docs/guides/users.md says how to recover from a lost password.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from typing import Any, TypeAlias, get_args
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.auth import identities, role_changes
 from rayft.actors.database.auth.passwords import is_hash
 from rayft.actors.database.auth.role_changes import RoleRequest, refused, role_named

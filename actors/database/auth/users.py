@@ -16,13 +16,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
 import msgspec
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.auth.passwords import is_hash
 from rayft.actors.database.auth.permissions import Permissions
 from rayft.actors.database.auth.roles import (

@@ -19,7 +19,6 @@ from rayft.graph.authorization.property_conditions import (
     PropertyCondition,
     operand_of,
 )
-from rayft.graph.storage.base.zone_codec import may_name_zones, old_zone_names
 from rayft.graph.values.temporal.values import epoch_nanos, local_nanos, zone_name
 
 __all__ = ["held_as", "restated_privileges"]

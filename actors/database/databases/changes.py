@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from dataclasses import dataclass
 from enum import Enum
 from typing import ClassVar, Final, TypeAlias
 
 from msgspec import UNSET, MsgspecError, Struct, UnsetType, json, structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.catalog import FIRST_GROUP, numbers_of
 from rayft.actors.database.databases.directory import (
     DEFAULT_ALIAS,

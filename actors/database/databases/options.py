@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from msgspec import UNSET, UnsetType
 from neo4j.time import Duration
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.cypher_dialects import DIALECTS, MEMGRAPH, NEO4J
 from rayft.actors.database.databases.catalog import GROUP_MAX
 from rayft.bolt import status as codes

@@ -18,10 +18,10 @@ so a measurement is reused.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from math import inf
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.bolt import status as codes
 from rayft.graph.branches.own_size import measured_bytes, shared_bytes

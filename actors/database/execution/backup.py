@@ -26,12 +26,11 @@ from __future__ import annotations
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 from msgspec import ValidationError, convert, structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.base.cypher_dialects import MEMGRAPH
 from rayft.actors.database.auth.saved_access import denials_on, encode_access

@@ -27,12 +27,12 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from math import inf
 from typing import Any, TypeVar
 from weakref import WeakSet
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.failures import no_room

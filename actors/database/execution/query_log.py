@@ -15,11 +15,11 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any, Final
 
 from msgspec import structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.binding import Bound
 from rayft.actors.database.execution.context import UNBOUND, RequestContext

@@ -6,11 +6,11 @@ gateway.
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from msgspec import structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.base.cypher_dialects import MEMGRAPH, NEO4J
 from rayft.actors.base.formats import appendable

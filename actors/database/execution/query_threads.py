@@ -21,11 +21,10 @@ import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from math import inf
 from typing import NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.logs import new_thread
 from rayft.actors.database.admission.levels import SLICE_SECONDS

@@ -5,10 +5,9 @@ from __future__ import annotations
 import random
 import time
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, NamedTuple, Protocol
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.clock import server_clock
 from rayft.actors.database.admission.places import LongJob
 from rayft.actors.database.admission.usage import Usage

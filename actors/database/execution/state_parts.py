@@ -16,11 +16,11 @@ for a field of a root, or of the replicated state, that no part has among its ``
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
 from typing import Final, NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.databases.stalls import Cause, Stalls

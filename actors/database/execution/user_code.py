@@ -20,11 +20,11 @@ import platform
 import re
 import sys
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, get_type_hints
 
 import cloudpickle
 
-from rayft._dataclasses import dataclass
 from rayft.actors.platform import pickled_names
 from rayft.bolt.errors import BoltError
 from rayft.bolt.limits import RESULTS

@@ -23,10 +23,10 @@ import threading
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import dataclass
 from types import FrameType
 from typing import TypeVar
 
-from rayft._dataclasses import dataclass
 from rayft.actors.platform.async_exceptions import raise_in_thread
 
 __all__ = ["Watchdog"]

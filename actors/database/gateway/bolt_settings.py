@@ -5,9 +5,8 @@ The settings are passed as one value from the command line (``bolt_options.py``)
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.base.formats import appendable
 from rayft.actors.database.auth.authentication_settings import (

@@ -8,11 +8,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
 from math import inf
 from typing import NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.health.thresholds import THRESHOLDS, Thresholds
 from rayft.actors.database.health.verdict import Ailment, Evidence, is_clearly_healthier, noise_ms
 

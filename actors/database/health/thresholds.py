@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict
-
-from rayft._dataclasses import dataclass
+from dataclasses import asdict, dataclass
 
 __all__ = ["THRESHOLDS", "Thresholds"]
 

@@ -8,12 +8,12 @@ servers share, such as an overloaded laptop, singles out none of them.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 from statistics import fmean
 
 from msgspec import Struct
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.health.figures import Figures, Link, Timing
 from rayft.actors.database.health.meters import FURTHER_SYNCS_MAX

@@ -13,7 +13,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import count
 from math import inf
@@ -21,7 +21,6 @@ from queue import Empty, SimpleQueue
 
 from msgspec import structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.parts.threads import PartThreads, ThreadGain
 from rayft.actors.database.rpc.part_notes import (
     EVERY,

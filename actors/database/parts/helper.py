@@ -7,10 +7,9 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.executor import Executor

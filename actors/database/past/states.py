@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from functools import partial
 from itertools import chain, pairwise
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.timeline import Reading, states_at

@@ -8,9 +8,9 @@ statements that may search it to its server.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import NoReturn
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.storage.roots import StoredRoot, StoredRoots
 from rayft.actors.database.storage.uploaded_blocks import ARRIVAL, UPLOAD
 from rayft.bolt import status as codes

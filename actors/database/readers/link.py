@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Protocol
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.readers.board import Board
 from rayft.actors.database.readers.messages import Parts, Report, ToReader, encode
 from rayft.actors.database.rpc.part_notes import PartNote

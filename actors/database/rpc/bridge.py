@@ -23,12 +23,11 @@ import time
 from collections.abc import Callable, Generator, Mapping, Sequence
 from concurrent.futures import Future, InvalidStateError
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.dial import dial
 from rayft.actors.database.rpc.frames import (

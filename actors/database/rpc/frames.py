@@ -22,9 +22,8 @@ import hmac
 import secrets
 import struct
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from enum import IntEnum
-
-from rayft._dataclasses import dataclass
 
 __all__ = [
     "ANSWER_BYTES",

@@ -6,10 +6,9 @@ This module has few imports: the command that starts the actors does not need th
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field, fields
+from dataclasses import dataclass, field, fields
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 
 __all__ = ["Introduction"]

@@ -26,11 +26,11 @@ retried.
 from __future__ import annotations
 
 import struct
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from msgspec import DecodeError, msgpack
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.health.figures import HealthNote, Probe, ProbeReply
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.repair_messages import RepairNote

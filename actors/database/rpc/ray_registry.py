@@ -12,11 +12,9 @@ import json
 import os
 import sys
 from contextlib import closing
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["Entry", "entries_at", "entries_here", "publish", "ray_is_used", "ray_token", "uses_tls"]
 

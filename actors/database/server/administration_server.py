@@ -25,9 +25,8 @@ introduces itself from another address with the same directory.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.formats import installed_version

@@ -6,10 +6,9 @@ Only the leader uses these functions, which read the core's state and the record
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.installation import INSTALLATION_COLUMNS

@@ -14,11 +14,10 @@ import threading
 import uuid
 from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, NoReturn, Protocol
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Diverged, Restart

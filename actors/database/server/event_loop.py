@@ -13,10 +13,9 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Protocol
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import directories_of
 from rayft.actors.database.health.figures import HealthNote
 from rayft.actors.database.rpc import envelope

@@ -9,10 +9,9 @@ leadership. ``health/DESIGN.md`` has the whole picture.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from math import inf, isclose
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.base.clock import next_round
 from rayft.actors.base.config import is_loopback

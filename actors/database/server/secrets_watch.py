@@ -6,10 +6,9 @@ of a change that the operator has begun. Both are items of SHOW STORAGE INFO, wh
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.certificates import (
     BoltCertificate,
     CertificateFiles,

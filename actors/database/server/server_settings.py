@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from rayft._dataclasses import dataclass
+from dataclasses import dataclass
+
 from rayft.actors.base import formats, limits
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 

@@ -29,12 +29,12 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.admission.job import rank_after
 from rayft.actors.database.execution.context import RequestContext

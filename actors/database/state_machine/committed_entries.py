@@ -13,8 +13,8 @@ its leader proposed it. ``log_commands.decode`` decodes a command's payload.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.raft.log import RaftLog

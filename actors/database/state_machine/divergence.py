@@ -27,10 +27,10 @@ import hashlib
 import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
 from functools import partial
 from math import inf
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.base.throttle import Throttle

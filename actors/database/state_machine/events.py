@@ -6,7 +6,8 @@ Each request has a token, which its answer repeats. The state machine's tokens a
 
 from __future__ import annotations
 
-from rayft._dataclasses import dataclass
+from dataclasses import dataclass
+
 from rayft.actors.raft.messages import EntryKind
 
 __all__ = ["FIRST_TOKEN", "NOBODYS_TOKEN", "ReadRequest", "WriteProposal"]

@@ -17,14 +17,13 @@ entities from expiring.
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import filterfalse, islice
 from math import inf
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.stalls import Cause
 from rayft.actors.database.execution.database import ServerDatabase

@@ -32,14 +32,13 @@ from __future__ import annotations
 import re
 import struct
 from collections.abc import Callable, Sequence
-from dataclasses import MISSING, fields, replace
+from dataclasses import MISSING, dataclass, fields, replace
 from functools import partial
 from itertools import starmap
 from typing import Any, NamedTuple
 
 from msgspec import MsgspecError, Struct, json, msgpack
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 from rayft.actors.database.auth.users import UserChange
 from rayft.actors.database.databases.directory import DirectoryChange

@@ -21,12 +21,11 @@ import struct
 from base64 import b64decode, b64encode
 from collections import deque
 from collections.abc import Iterable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import chain, islice, takewhile
 
 import zstandard
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.scoped_keys import HASHED, owner_prefix, without_owner
 from rayft.actors.database.state_machine.log_commands import Named, TransactionId
 

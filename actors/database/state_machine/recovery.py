@@ -25,10 +25,9 @@ import secrets
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import formats
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.database.execution.database import owner_of

@@ -19,7 +19,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
@@ -27,7 +27,6 @@ from uuid import UUID
 
 from msgspec import convert, structs, to_builtins
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import formats
 from rayft.actors.base.errors import Outdated

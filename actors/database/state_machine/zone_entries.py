@@ -35,7 +35,9 @@ def note_arrival(databases: Databases, parent: ServerDatabase, is_image: bool) -
 def restate(databases: Databases, database: ServerDatabase, write_set: bytes) -> None:
     """Give date-times in a graph's head the leader's offsets."""
     root = database.head
-    before = {one.info.name: root.ranges[one.info.name] for one in root.schema.ordered if one.unique}
+    before = {
+        one.info.name: root.ranges[one.info.name] for one in root.schema.ordered if one.unique
+    }
     apply_logged(root, [write_set])
     database.set_view_to_head()
     database.set_changed()

@@ -47,12 +47,12 @@ These are sent as autocommit statements. ``rayft backup`` and ``restore``, and `
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from typing import Any, TypeAlias, TypeVar
 from uuid import UUID
 
 from msgspec import MsgspecError, json
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.databases.directory import DatabaseRecord

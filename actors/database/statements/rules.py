@@ -9,11 +9,10 @@ server. To add a command, give it a syntax node (``graph/cypher/syntax/commands.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import Enum, auto
 from typing import Final, TypeAlias
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.rights import Right
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction

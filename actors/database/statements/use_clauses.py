@@ -10,9 +10,9 @@ The parser finds the clauses. ``classification.use_clauses`` returns cached resu
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.errors import CypherError

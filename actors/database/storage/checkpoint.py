@@ -17,10 +17,9 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cached_property
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.storage.block_files import Files, MappedBlock, Place
 from rayft.actors.database.storage.block_table import (
     BlockTable,

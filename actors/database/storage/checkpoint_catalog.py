@@ -11,13 +11,12 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import chain
 from typing import Any, NamedTuple
 
 from msgspec import json
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.directory import encode_page
 from rayft.graph.storage.base.blocks import BlockSource, DirectoryReader, DirectoryWriter, Sink, put
 

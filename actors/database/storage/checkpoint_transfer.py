@@ -20,10 +20,10 @@ from __future__ import annotations
 import struct
 from collections import Counter, deque
 from collections.abc import Container
+from dataclasses import dataclass
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import BlockWriter, Place, padded
 from rayft.actors.database.storage.block_table import BlockTable, Row, Settled

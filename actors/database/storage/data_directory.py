@@ -31,11 +31,10 @@ import secrets
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import asdict, field, replace
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import (
     DAMAGED,
     DirectoryRefused,

@@ -11,9 +11,8 @@ from __future__ import annotations
 import struct
 import zlib
 from collections.abc import Iterable, Iterator
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.storage.snapshot_file import (
     SECTION_BYTES_MAX,
     FileReader,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.storage.disk import AppendFile, FileDisk, MappedFile
 

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import Lender
 

@@ -20,11 +20,10 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import field, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from functools import partial
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRoom
 from rayft.actors.database.storage.block_directory import BlockDirectory

@@ -7,8 +7,8 @@ checkpoint stores them as one directory that lists all of them as leaves.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.storage.packed_blocks import PackedBlock
 from rayft.graph.storage.base.blocks import (
     Block,

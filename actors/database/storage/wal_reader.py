@@ -19,11 +19,10 @@ from __future__ import annotations
 
 import struct
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 
 from zlib_ng.zlib_ng import crc32
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.wal_format import (

@@ -10,10 +10,10 @@ continues from. Backups of one chosen database count as a cluster of their own
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from functools import partial
 from typing import Generic, TypeVar
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.database.storage.backup_file import (
     MAGIC,

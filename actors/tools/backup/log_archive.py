@@ -22,11 +22,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from contextlib import AbstractContextManager, nullcontext, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.auth.passwords import blank_hashes
 from rayft.actors.database.jobs.reports import JobState
 from rayft.actors.database.state_machine.committed_entries import CommandAssembler, whole_count

@@ -9,11 +9,10 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.bookmarks import bookmark_of, index_of, place_of
 from rayft.actors.base.timeline import SKEW_MS, Reading, states_at
 from rayft.actors.database.state_machine import log_commands

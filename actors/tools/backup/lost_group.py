@@ -12,12 +12,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, suppress
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import partial
 
 from msgspec import structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.directory import (
     SYSTEM_DATABASE,
     DatabaseDirectory,

@@ -10,12 +10,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.committed_entries import CommandAssembler
 from rayft.actors.database.state_machine.replica import Replica

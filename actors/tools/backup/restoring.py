@@ -12,13 +12,13 @@ database has to be created. A copy under another name gets no aliases, and is on
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from functools import partial
 from itertools import islice
 from typing import Any
 
 from msgspec import structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.databases.directory import (
     DEFAULT_ALIAS,

@@ -20,14 +20,13 @@ files if possible, and otherwise assumed to be this run's, so that such backups 
 from __future__ import annotations
 
 from collections.abc import Container, Hashable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import timedelta
 from math import inf
 from types import MappingProxyType
 
 from msgspec import structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.storage.backup_file import BackupContents
 from rayft.actors.database.storage.backup_manifest import BackupJobKind
 from rayft.actors.database.storage.log_file import LogHead

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.directory import FIRST
 from rayft.actors.database.storage.backup_file import (
     BlockList,

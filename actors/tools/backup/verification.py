@@ -8,10 +8,9 @@ succeeds for each moment that this replay has reached.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from datetime import datetime
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.timeline import steps_in
 from rayft.actors.tools.backup.files import BackupRefused

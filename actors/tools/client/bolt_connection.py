@@ -18,11 +18,10 @@ import time
 from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import field
+from dataclasses import dataclass, field
 from math import inf
 from typing import Any, TypeVar
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bearer_tokens import RenewedToken, token_to_send
 from rayft.bolt import status as codes

@@ -8,10 +8,9 @@ from __future__ import annotations
 
 import os
 import re
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from urllib.parse import parse_qs, urlsplit
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import write_host_port
 
 __all__ = [

@@ -18,10 +18,9 @@ from __future__ import annotations
 import os
 import time
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.database.rpc import ray_registry
 from rayft.actors.database.rpc.local_sockets import found_sockets, port_of, private_directory

@@ -7,11 +7,11 @@ import socket
 import sys
 from collections import deque
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.config import PORT_MAX, ConfigurationError

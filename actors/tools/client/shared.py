@@ -14,13 +14,12 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from importlib import metadata
 from math import inf
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule, was_reinstalled
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import DirectoryRefused

@@ -8,13 +8,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from numbers import Integral
 from typing import Any, Final
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.data_frames.frame import FrameError, cell_value
 
 __all__ = ["Elements", "edge_tables", "node_tables"]

@@ -8,12 +8,11 @@ holds all numbers exactly. A VECTOR has its own type.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
 from rayft.actors.tools.data_frames.arrow_types import has_large_integers
 from rayft.actors.tools.data_frames.extras import needed

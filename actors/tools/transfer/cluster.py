@@ -5,12 +5,12 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.bolt import status as codes
 from rayft.graph.notifications import VECTOR_NOT_INDEXED
 

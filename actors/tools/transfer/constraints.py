@@ -6,13 +6,12 @@ The servers still check every write, because only they see hidden nodes and conc
 from __future__ import annotations
 
 from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.cluster import ImportTarget, rows_if_allowed
 from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.graph.cypher.syntax.literals import quoted_name, shown

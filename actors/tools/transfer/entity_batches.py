@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from enum import Enum, auto
 from itertools import islice
@@ -17,7 +17,6 @@ from typing import Any, Final, Protocol
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.entities import NodeRow, Origin, RelationshipRow, Skipped
 from rayft.actors.tools.transfer.typed_text import text_of
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Operation, WriteSet

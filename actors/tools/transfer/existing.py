@@ -20,14 +20,13 @@ import re
 from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from itertools import chain, compress, count, product, repeat
 from typing import Any, Final
 
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.checked_writes import CreatedIds, key_rule
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.entity_batches import (

@@ -9,12 +9,11 @@ import glob
 import hashlib
 import re
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.graphml import GraphMLSource
 from rayft.actors.tools.transfer.json_lines import JsonLinesSource, is_graph_record

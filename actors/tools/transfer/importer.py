@@ -19,7 +19,7 @@ batch is bisected until that row is found. The row is then skipped.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import Any, Final, TypeVar
 from uuid import uuid4
@@ -27,7 +27,6 @@ from uuid import uuid4
 import numpy as np
 from neo4j.exceptions import Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.tools.transfer.checked_writes import ATTEMPTS_MAX, CheckedWrites
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget

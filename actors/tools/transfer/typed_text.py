@@ -12,13 +12,13 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 from uuid import UUID
 
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.functions import temporal_parse
 from rayft.graph.cypher.functions.spatial import point
 from rayft.graph.cypher.syntax.literals import scalar_text, temporal_function

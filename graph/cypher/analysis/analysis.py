@@ -13,10 +13,10 @@ type or a negative LIMIT from a parameter, are detected at run time.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass
 from enum import Enum
 from typing import Any, Final
 
-from rayft._dataclasses import dataclass
 from rayft.graph import gql
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import ProcedureSignature, Scope

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 from typing import Any, Final, NoReturn
 
-from rayft._dataclasses import dataclass
 from rayft.graph import gql
 from rayft.graph.cypher.analysis.remarks import REMARKS_MAX, Remark
 from rayft.graph.cypher.parser.did_you_mean import nearest

@@ -23,10 +23,9 @@ subexpression, since the operand might guard against the error.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from itertools import groupby
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.algebra.failures import can_fail, predicate_can_fail

@@ -11,10 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.codegen.run import FIRST_STEPS, FallbackError, fall_back
 from rayft.graph.cypher.codegen.source import SourceCode, tuple_of
 from rayft.graph.cypher.functions.definition import Functions

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from math import isnan
 from operator import itemgetter
 from types import NoneType
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.failures import can_fail
 from rayft.graph.cypher.codegen.expressions import evaluate

@@ -12,9 +12,9 @@ operators, so the choice only affects speed.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
-from dataclasses import fields, is_dataclass
+from dataclasses import dataclass, fields, is_dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_repeatable_subquery

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Literal, TypeVar
 
-from rayft._dataclasses import dataclass
 from rayft.graph import gql
 from rayft.graph.cypher.functions.demands import Demand, admit, demand_of
 from rayft.graph.cypher.functions.descriptions import Description, read_descriptions

@@ -11,9 +11,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Final
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["Description", "read_descriptions"]
 

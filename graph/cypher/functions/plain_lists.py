@@ -7,12 +7,12 @@ holds for the ids of entities. Such elements need no sort keys, type checks or r
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from itertools import chain, pairwise
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.values.arrays import pieces

@@ -7,11 +7,10 @@ call, and whether it can fail. A function without an entry takes and returns any
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import reduce
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.kinds import ANY, NULL, SIZE, common, element, family, list_of
 from rayft.graph.cypher.syntax.trees import GQL_NAMES, MEMGRAPH_NAMES
 

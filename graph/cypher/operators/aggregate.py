@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from itertools import repeat
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.expressions.basic import PropertyNode, VariableNode
 from rayft.graph.cypher.functions.aggregates import Aggregate, CountAggregate
 from rayft.graph.cypher.functions.aggregates_state import grown

@@ -10,14 +10,13 @@ Chunks that come out are at most ``execution.chunk_rows`` long and never empty.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from itertools import repeat
 from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.expressions.logic import accepted_rows as true_rows
 from rayft.graph.cypher.operators.profile import Profile
 from rayft.graph.cypher.runtime.budget import Budget

@@ -13,13 +13,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Protocol
 
 from msgspec import Struct, msgpack, structs
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.privileges import Restrictions
 from rayft.graph.cypher.operators.base import Execution, Operator, slices
 from rayft.graph.cypher.operators.parts import (

@@ -11,12 +11,11 @@ objects are compared by identity.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.functions.aggregates_state import grown
 from rayft.graph.cypher.operators.base import (
     FEW_ROWS,

@@ -14,11 +14,11 @@ are kept until the end.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.expressions.basic import PropertyNode, VariableNode
 from rayft.graph.cypher.operators.apply import SemiApplyOperator
 from rayft.graph.cypher.operators.base import ArgumentOperator, Execution, Operator

@@ -10,8 +10,8 @@ An operator's memory is the peak of its charges to the budget. Rows in transit d
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.temporary_files import TemporaryFile

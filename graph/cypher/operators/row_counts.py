@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Expression
 

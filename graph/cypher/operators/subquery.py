@@ -8,11 +8,10 @@ the operator for an inner plan that writes.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.apply import sorted_by
 from rayft.graph.cypher.operators.base import (
     Execution,

@@ -22,10 +22,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Final
 from unicodedata import category
 
-from rayft._dataclasses import dataclass
 from rayft.graph import gql
 from rayft.graph.errors import CypherSyntaxError
 

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 
 __all__ = ["ScriptReader", "ScriptStatement", "split_script"]

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import field, fields
+from dataclasses import dataclass, field, fields
 from enum import Enum
 from functools import cache
-
-from rayft._dataclasses import dataclass
 
 HIDDEN = "@"
 # The only result column of a plan for a ``Remainder``.

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Literal
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.syntax import Direction, Expression
 

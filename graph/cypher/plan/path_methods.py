@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import Enum
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.plan.base import Plan, Step
 from rayft.graph.cypher.plan.patterns import VariableExpand
 from rayft.graph.cypher.syntax import Direction, Expression, Literal, Variable

@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.plan.base import FallibleStep, Plan, Step, Timing
 from rayft.graph.cypher.syntax import Binary, Direction, Expression, Property, Variable
 from rayft.graph.cypher.syntax.variables import joined_by

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from rayft._dataclasses import dataclass
+from dataclasses import dataclass
+
 from rayft.graph.cypher.plan.base import Plan, Step
 
 

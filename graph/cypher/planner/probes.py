@@ -7,8 +7,8 @@ when they have changed much.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.plan import HIDDEN, KeyRange
 from rayft.graph.cypher.syntax.variables import descendants, free_variables, rewrite

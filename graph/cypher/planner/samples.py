@@ -7,12 +7,11 @@ label with few nodes is read completely.
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from weakref import WeakKeyDictionary
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.restricted.estimates import counts_of
 from rayft.graph.cypher.planner.context import Way
 from rayft.graph.cypher.runtime.grouping import value_counts

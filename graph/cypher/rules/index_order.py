@@ -26,10 +26,9 @@ row of the leaf.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import count, takewhile
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, subject_of, value_below
 from rayft.graph.cypher.algebra.effects import has_state, is_random, is_write, writes

@@ -12,9 +12,8 @@ unless a selective filter is likely to make scanning and sorting cheaper.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random, is_random_step
 from rayft.graph.cypher.plan.walk import own_parts

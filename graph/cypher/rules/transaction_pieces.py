@@ -13,9 +13,8 @@ that a later piece reads are kept between pieces.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import argument_names
 from rayft.graph.cypher.binder.clauses import BoundQuery

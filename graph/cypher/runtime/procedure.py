@@ -10,11 +10,10 @@ chunks of typed columns (``compute``), and checks the statement's budget as it r
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cached_property
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.rights import Right
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.syntax.kinds import SUBGRAPH, shown

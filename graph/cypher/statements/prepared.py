@@ -15,10 +15,9 @@ from __future__ import annotations
 
 import weakref
 from collections.abc import Callable, Hashable, Iterator, Mapping
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.analysis.analysis import Analysed
 from rayft.graph.cypher.binder.literals import LiteralReads

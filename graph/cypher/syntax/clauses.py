@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import ClassVar
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.expressions import Expression
 from rayft.graph.cypher.syntax.hints import IndexHint
 from rayft.graph.cypher.syntax.patterns import PathPattern

@@ -7,10 +7,9 @@ For an action about servers, ``str()`` returns a command text that all releases 
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, TypeAlias
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.expressions import Parameter, Variable
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.cypher.syntax.statements import Mode, ShowCommand

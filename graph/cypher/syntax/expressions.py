@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.types import ValueType
 
 if TYPE_CHECKING:

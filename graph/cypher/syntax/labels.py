@@ -7,9 +7,8 @@ relationship) do not use these nodes: the pattern stores them as tuples of names
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.expressions import Expression
 
 

@@ -17,6 +17,7 @@ import json
 import math
 import re
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
 from itertools import count, starmap, takewhile
 from typing import Any, Final
 
@@ -24,7 +25,6 @@ from neo4j import graph as driver
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft._dataclasses import dataclass
 from rayft.graph.values import UUID, Node, Path, Relationship
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector, vector_type
 from rayft.graph.values.temporal.values import restatable, temporal_text

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import Enum
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.expressions import Expression
 from rayft.graph.cypher.syntax.labels import LabelTerm
 from rayft.graph.cypher.syntax.searches import Lambda, PathSearch

@@ -6,11 +6,10 @@ Every privilege in this table is enforced. The parser refuses all others.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import Enum, StrEnum, auto
 from functools import cache
 from typing import Final
-
-from rayft._dataclasses import dataclass
 
 __all__ = [
     "DEFINITIONS",

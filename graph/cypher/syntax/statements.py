@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.clauses import Clause, Projection
 from rayft.graph.cypher.syntax.expressions import Expression, Parameter
 from rayft.graph.cypher.syntax.types import ValueType

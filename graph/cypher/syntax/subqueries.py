@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.clauses import Clause
 from rayft.graph.cypher.syntax.expressions import Expression, Variable
 

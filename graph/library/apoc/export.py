@@ -7,12 +7,12 @@ run the statement.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from itertools import count, islice
 from typing import Any, Final
 
 from neo4j.spatial import Point
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import CypherError

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from statistics import fmean
 from typing import Any, Final
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.creation import virtual_node_of, virtual_relationship_of
 from rayft.graph.library.apoc.refactoring import MergeOptions, attached_links

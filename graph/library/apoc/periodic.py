@@ -18,10 +18,9 @@ another, even if ``parallel`` is requested, and each is committed as a log entry
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeGuard
 
-from rayft._dataclasses import dataclass
 from rayft._lazy_modules import LazyModule
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.runtime.procedure import Call

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.errors import GraphError
 from rayft.graph.library.apoc.support.definition import Namespace

@@ -15,14 +15,13 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from operator import itemgetter
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.limits import CATALOG_NAMES_MAX
 from rayft.graph.storage.base.blocks import block_name

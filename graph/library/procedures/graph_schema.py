@@ -10,13 +10,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cache, cached_property, partial
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.restricted.reads import pages
 from rayft.graph.authorization.restricted.rules import ReadRules
 from rayft.graph.authorization.restricted.view import rules_by_names, stored_root

@@ -12,11 +12,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.authorization.rights import Right
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV

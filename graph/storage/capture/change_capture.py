@@ -8,12 +8,12 @@ reader makes a small graph of them, applies the transaction to it, and compares 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from itertools import repeat
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.distinct import among, distinct, without
 from rayft.graph.storage.base.value_codec import encode_value, read_value

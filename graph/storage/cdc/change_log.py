@@ -18,12 +18,11 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 import zstandard
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CHANGE_LOG_BYTES_MAX
 from rayft.graph.storage.base.blocks import Block

@@ -8,11 +8,10 @@ Format 5 adds the user who has logged on, if that one impersonates another.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
 from neo4j.time import DateTime
-
-from rayft._dataclasses import dataclass
 
 __all__ = ["ChangeMetadata"]
 

@@ -9,13 +9,13 @@ then decoded, since their case may depend on their neighbours and change their l
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 from itertools import repeat
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.stored_values import ValuePage
 from rayft.graph.values.text_vector import Dictionary, distinct_codes

@@ -14,13 +14,13 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Callable
+from dataclasses import dataclass
 from functools import cache, partial
 from typing import Final
 
 import regex
 import Stemmer
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.index import case_folding
 from rayft.graph.storage.index.case_folding import lower
 

@@ -10,11 +10,11 @@ from __future__ import annotations
 import operator
 import threading
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any, Protocol
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete

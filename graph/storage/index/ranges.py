@@ -9,10 +9,10 @@ of ``ORDER BY`` over the properties.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.base.nested_values import column_at, values_at
 from rayft.graph.storage.index.entries import Index

@@ -19,6 +19,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from itertools import chain, count, islice, pairwise
 from typing import Any, Final, NamedTuple, TypeVar
 
@@ -26,7 +27,6 @@ import numpy as np
 import numpy.typing as npt
 from zlib_ng.zlib_ng import crc32
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import Block
 from rayft.graph.storage.base.distinct import spans

@@ -22,12 +22,12 @@ Its rows are then sorted into inverted lists, and the body goes on::
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.cells.heap_matrices import row_checksums
 from rayft.graph.storage.index.bit_codes import (
     Codes,

@@ -9,13 +9,12 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
 
 from zlib_ng.zlib_ng import crc32
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import ConflictError, CorruptionError, ErrorText, LimitError
 
 __all__ = [

@@ -13,14 +13,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from enum import Enum, auto
 from functools import cached_property
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage import write_set as w
 from rayft.graph.storage.base.distinct import distinct, is_ascending
 from rayft.graph.storage.reading.interface import GraphReads

@@ -16,10 +16,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from enum import Enum
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import CypherArgumentError
 
 __all__ = [

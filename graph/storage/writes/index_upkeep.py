@@ -15,13 +15,12 @@ import operator
 import threading
 import weakref
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import compress
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY

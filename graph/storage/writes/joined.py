@@ -7,12 +7,12 @@ each would pay for dozens of NumPy calls. The result is the same.
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.entity_changes import (
     NewRelationship,
 )

@@ -7,12 +7,11 @@ rows. Their cells lie in the same few chunks, and are merged into each of those 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.entity_changes import (
     NodeDeleted,
     NodeValue,

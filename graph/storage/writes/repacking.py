@@ -13,12 +13,11 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
 from rayft.graph.storage.cells.packing import Pack

@@ -16,12 +16,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
 
 from neo4j.time import Date, DateTime, Time
 
-from rayft._dataclasses import dataclass
 from rayft.graph.errors import GraphError
 from rayft.graph.values.temporal.values import (
     fixed_zone,

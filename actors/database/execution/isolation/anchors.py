@@ -12,13 +12,12 @@ The analysis is conservative: it may report an unaffected statement, but never m
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import count
 from typing import Any, NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.execution.isolation.key_set import as_array
 from rayft.graph.branches.diff import diff, rules_of
 from rayft.graph.cypher import syntax as s

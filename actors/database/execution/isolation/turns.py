@@ -12,11 +12,10 @@ statement's turns. They also end by themselves, and begin again at the next repe
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 from math import inf
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.admission.job import Job
 from rayft.actors.database.admission.shares import FairQueue

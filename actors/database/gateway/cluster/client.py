@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from asyncio import WriteTransport
 from collections.abc import Iterable
+from dataclasses import dataclass
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.auth import users
 from rayft.actors.database.rpc.requests import TokenUser

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from math import isclose
 from typing import TypeAlias
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.addresses import join_host_port, parse_address
 
 __all__ = ["NOWHERE", "RoundTrips", "Whereabouts", "distance_ms", "near", "origins"]

@@ -8,10 +8,9 @@ reader.
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Protocol
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.gateway.cluster.view import ClusterView, Server
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Statement

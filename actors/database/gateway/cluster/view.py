@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.gateway.cluster import nearness
 from rayft.actors.database.health.announcement import GroupHealth

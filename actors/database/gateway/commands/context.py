@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.database_names import FRESH_SECONDS
 from rayft.actors.database.gateway.session.events import Execute, HeldChange

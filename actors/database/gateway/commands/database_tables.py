@@ -9,14 +9,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cache
 from typing import Any, Final
 
 from msgspec import structs
 from neo4j.time import DateTime
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any, Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE
 from rayft.actors.database.auth.roles import (
     BUILT_IN,

@@ -29,14 +29,13 @@ import base64
 import json
 import re
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cache
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qsl
 
 from prometheus_client import CONTENT_TYPE_LATEST
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import NotDone
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.gateway.cluster.router import Router

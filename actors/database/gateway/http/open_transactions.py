@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 import secrets
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import DEFAULT_ALIAS, DEFAULT_DATABASE
 from rayft.actors.database.gateway.http.bolt_client import BoltClient

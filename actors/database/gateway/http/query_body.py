@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import json
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, NoReturn
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.gateway.http.bolt_client import DIALECT
 from rayft.actors.database.gateway.http.exchange import HttpRefusal
 from rayft.actors.database.gateway.http.typed_json import ValueRefused, value_of

@@ -35,11 +35,10 @@ import secrets
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
-from dataclasses import asdict, field, fields
+from dataclasses import asdict, dataclass, field, fields
 from math import ceil, inf
 from typing import TYPE_CHECKING, Any
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.base.logs import log
 from rayft.actors.database.auth.authentication_settings import (

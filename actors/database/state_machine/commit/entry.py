@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 from itertools import starmap
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
 from rayft.actors.database.execution.runtime import Task

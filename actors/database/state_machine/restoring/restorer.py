@@ -24,12 +24,11 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import partial
 
 from msgspec import structs
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.auth.restored_access import AccessRequest

@@ -25,10 +25,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from typing import NoReturn
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Restart
 from rayft.actors.database.rpc.peer_messages import ImageChunk, Note
 from rayft.actors.database.state_machine.divergence import Divergence

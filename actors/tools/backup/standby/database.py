@@ -23,13 +23,13 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from functools import partial
 from typing import Any, Final, TypeVar
 
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
 from rayft.actors.database.databases.standby_reports import Lag
 from rayft.actors.database.storage.backup_file import MAGIC, BackupHead, read_backup_head

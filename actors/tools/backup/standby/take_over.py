@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 
 import neo4j
 from msgspec import structs
 from neo4j.exceptions import Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.database.databases.standby_reports import Lag, StandbyReport
 from rayft.actors.database.jobs.implied import standby_job
 from rayft.actors.database.jobs.verdict import judge

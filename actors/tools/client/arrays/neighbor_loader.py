@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import FrameError
 from rayft.actors.tools.data_frames.subgraphs import RowNumbering, Subgraph

@@ -7,9 +7,9 @@ import threading
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import dataclass
 from typing import Any, Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.client.bulk.batch_writer import BatchWriter, Refusal
 from rayft.actors.tools.client.bulk.file_import import follow_request, public_errors
 from rayft.actors.tools.client.cancellation import check_not_given_up

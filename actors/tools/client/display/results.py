@@ -7,10 +7,10 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from html import escape
 from typing import Any, Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.client.display.notebook import NO_FORMULAS
 from rayft.actors.tools.client.display.picture import graph_picture
 from rayft.actors.tools.client.display.summaries import (

@@ -16,7 +16,7 @@ import struct
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import IO, Any, Final
 
 import neo4j
@@ -24,7 +24,6 @@ import zstandard
 from msgspec import msgpack
 from neo4j.exceptions import BrokenRecordError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.driver_values import own_value, with_local_times
 from rayft.actors.tools.transfer.entities import NodeRow, Origin, RelationshipRow
 from rayft.actors.tools.transfer.entity_batches import Batch, batches_of

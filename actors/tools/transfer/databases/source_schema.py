@@ -9,13 +9,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from random import Random
 from typing import Any, Final
 
 from neo4j.exceptions import ClientError, Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.syntax.literals import CONTROLS, literal, quoted_name
 from rayft.graph.errors import GraphError
 

@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 import msgspec
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
 from rayft.actors.tools.transfer.follow.net_changes import NetChange, NetChanges

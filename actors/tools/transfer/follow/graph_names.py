@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.cluster import ImportTarget, rows_if_allowed
 
 __all__ = ["GraphNames", "read_graph_names", "schema_version"]

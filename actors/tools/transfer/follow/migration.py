@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Container, Hashable, Iterator, Sequence
+from dataclasses import dataclass
 from typing import Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.constraints import key_constraint_name
 from rayft.actors.tools.transfer.follow.applied import AppliedColumn, AppliedTable, Scope, Step
 from rayft.actors.tools.transfer.refresh.difference import FormerKey

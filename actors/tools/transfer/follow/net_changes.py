@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.follow.pgoutput import Row, RowChange, Truncate
 
 __all__ = ["NetChange", "NetChanges"]

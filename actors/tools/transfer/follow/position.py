@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
+from dataclasses import dataclass
 from typing import Any, Final, Protocol
 from uuid import uuid4
 
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.follow.errors import Interrupted

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any, Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.follow.source_tables import Member
 from rayft.actors.tools.transfer.sources.sql_tables import SourceChanged

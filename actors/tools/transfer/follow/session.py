@@ -8,12 +8,11 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from msgspec.structs import replace as replace_fields
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.follow.applied import AppliedMapping
 from rayft.actors.tools.transfer.follow.applier import Applier

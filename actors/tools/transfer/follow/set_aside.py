@@ -12,12 +12,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.cluster import ImportTarget
 from rayft.actors.tools.transfer.constraints import Constraint
 from rayft.actors.tools.transfer.entity_batches import Batch

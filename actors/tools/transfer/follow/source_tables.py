@@ -7,11 +7,10 @@ from it. The stream names the member.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
 import msgspec
-
-from rayft._dataclasses import dataclass
 
 __all__ = [
     "CatalogVersion",

@@ -5,11 +5,11 @@ from __future__ import annotations
 import math
 import time
 from collections.abc import Callable
+from dataclasses import dataclass
 from typing import Any, Final
 
 from neo4j.exceptions import Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.cluster import ImportStopped
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.follow.applier import Applier

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.follow import applier as applying
 from rayft.actors.tools.transfer.follow.errors import RefreshNeeded
 from rayft.actors.tools.transfer.follow.history import commit_mark

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
 from rayft.actors.tools.transfer.mapping.options import RELATIONSHIPS, NamedTable

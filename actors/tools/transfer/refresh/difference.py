@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.constraints import Constraint
 from rayft.actors.tools.transfer.entities import Skipped
 from rayft.actors.tools.transfer.entity_batches import Batch

@@ -6,13 +6,12 @@ import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import islice
 from typing import Final
 
 from neo4j.exceptions import Neo4jError
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.checked_writes import ATTEMPTS_MAX
 from rayft.actors.tools.transfer.cluster import ImportStopped, ImportTarget, ScriptDatabase
 from rayft.actors.tools.transfer.declared_schema import fitted_to_graph_type, without_undeclared

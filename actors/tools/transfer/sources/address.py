@@ -9,13 +9,12 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from importlib import import_module
 from types import ModuleType
 from typing import Final
 from urllib.parse import quote, unquote
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.entities import FileProblem
 
 __all__ = [

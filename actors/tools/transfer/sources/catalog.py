@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Container, Sequence
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.mapping.model import Reference
 from rayft.actors.tools.transfer.sources.cells import SourceType
 from rayft.actors.tools.transfer.tables.table import ForeignKey

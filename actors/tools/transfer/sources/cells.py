@@ -12,13 +12,13 @@ import math
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from decimal import Decimal
 from functools import cache
 from typing import Any, Final
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.data_frames.arrow_values import array_cells, array_values
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.transfer.sources.geometry import WGS84, read_geometry

@@ -7,10 +7,9 @@ catalog, from which ``mapping/declarations.py`` derives its mapping.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.sources.address import SourceAddress, reading
 from rayft.actors.tools.transfer.sources.catalog import Relation, SelectedColumn, link_tables

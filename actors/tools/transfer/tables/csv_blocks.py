@@ -7,13 +7,12 @@ An empty cell is ``None``, and an empty cell in quotes is an empty string, as in
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import compress
 from typing import IO, Any, Final
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.csv_reader import Records, read_records
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.graph.values.vector import BoolArray, IntArray, Kind

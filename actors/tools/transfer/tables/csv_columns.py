@@ -10,7 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from types import NoneType
 from typing import Any, Final
@@ -18,7 +18,6 @@ from typing import Any, Final
 import numpy as np
 from neo4j.time import Date, DateTime, Time
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, types_of_text

@@ -16,10 +16,9 @@ from __future__ import annotations
 import io
 import re
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import IO, Any, Final, cast
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.csv_reader import BadRecord
 from rayft.actors.tools.transfer.tables.csv_blocks import BLOCK_CHARS, TableBlock, read_blocks
 from rayft.actors.tools.transfer.text_files import TextFile

@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from itertools import islice
 from typing import Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.base.csv_reader import BadRecord, read_records
 from rayft.graph.library.procedures.csv_layout import DELIMITERS
 

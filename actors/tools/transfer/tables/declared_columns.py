@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from dataclasses import fields, replace
+from dataclasses import dataclass, fields, replace
 from decimal import Decimal
 from functools import cached_property
 from math import inf
 from typing import Any, Final
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
 from rayft.actors.tools.transfer.tables.csv_columns import GEOMETRY, NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.native_values import native_value

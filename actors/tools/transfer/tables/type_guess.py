@@ -12,13 +12,12 @@ from __future__ import annotations
 import datetime
 import re
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from decimal import Decimal
 from typing import Any, Final
 
 from neo4j.time import Date, DateTime
 
-from rayft._dataclasses import dataclass
 from rayft.actors.tools.transfer.tables.cell_forms import PATTERNS, TEXT_NAMES, Form
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, ImportColumn
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value

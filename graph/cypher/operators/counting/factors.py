@@ -7,12 +7,12 @@ absent node or pair has the value 0. Values are floats, which hold integers exac
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft._dataclasses import dataclass
 from rayft.graph.storage.adjacency import AdjacencyMatrix
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.values.vector import IntArray

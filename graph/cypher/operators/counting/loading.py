@@ -12,11 +12,10 @@ leave few nodes, the neighbouring variables are narrowed too (a semi-join).
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.base import Execution, Operator, by_bytes, slices, true_rows
 from rayft.graph.cypher.operators.counting.factors import Pairs, Weights, csr, places_in
 from rayft.graph.cypher.operators.counting.network import FactorNetwork

@@ -9,11 +9,10 @@ are too far from the other end. So the time depends only on the neighbourhoods o
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.base import Execution, arange, entity_ids
 from rayft.graph.cypher.operators.expand import Found
 from rayft.graph.cypher.operators.paths.steps import Steps

@@ -14,10 +14,10 @@ reached.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick, slices
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
 from rayft.graph.cypher.operators.paths.steps import FLIPPED

@@ -10,11 +10,11 @@ without a search.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.paths.walks import Matrix
 from rayft.graph.values.vector import BoolArray, IntArray
 

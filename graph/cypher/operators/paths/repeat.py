@@ -11,10 +11,10 @@ operator across repetitions.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.expressions.fallback import caught_predicate_error
 from rayft.graph.cypher.operators.base import Execution, Operator, pick
 from rayft.graph.cypher.operators.expand import differs

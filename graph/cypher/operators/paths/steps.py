@@ -8,12 +8,11 @@ test and weight always refer to the pattern as written, from left to right. So t
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import partial
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.expressions.logic import is_value_error
 from rayft.graph.cypher.operators.base import Execution, true_rows
 from rayft.graph.cypher.operators.expand import DIRECTIONS, differs

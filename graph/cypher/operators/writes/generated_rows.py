@@ -7,10 +7,9 @@ in pieces (``codegen/pieces.py``). If it abandons a small piece, the operators r
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import field
+from dataclasses import dataclass, field
 from typing import Any
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import Execution

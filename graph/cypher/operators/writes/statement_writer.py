@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import chain
 from operator import itemgetter
 from typing import Any, cast
@@ -17,7 +17,6 @@ from typing import Any, cast
 import numpy as np
 from msgspec.structs import astuple
 
-from rayft._dataclasses import dataclass
 from rayft.graph import gql
 from rayft.graph.authorization.restricted.view import stored_root
 from rayft.graph.cypher.operators.base import Execution, Operator

@@ -8,12 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.expressions.labels import rows_by_names
 from rayft.graph.cypher.operators.base import Execution, Operator, slices
 from rayft.graph.cypher.operators.writes.batches import SPACES, BatchRows, recorded

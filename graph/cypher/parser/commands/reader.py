@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from itertools import pairwise, product
 from typing import TYPE_CHECKING, Final, NoReturn, TypeVar
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, Tokens, unescape_string
 from rayft.graph.cypher.parser.show import read_selection
 from rayft.graph.cypher.syntax import Mode, Parameter, ShowCommand

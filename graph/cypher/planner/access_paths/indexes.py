@@ -17,11 +17,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Set
 from copy import copy
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from math import prod
 from typing import NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_random

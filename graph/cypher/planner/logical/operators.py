@@ -7,10 +7,9 @@ have it as a key. A subquery can read its outer variables in all of its operator
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, has_state, is_random
 from rayft.graph.cypher.binder.substitution import replaced

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from dataclasses import field
+from dataclasses import dataclass, field
 from math import prod
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.columns import subject_of
 from rayft.graph.cypher.plan import EDGE, FROM, STEP

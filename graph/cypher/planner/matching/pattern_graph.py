@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Set
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.planner.access_paths.conditions import equal_sides

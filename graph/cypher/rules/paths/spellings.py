@@ -7,10 +7,9 @@ multiplies, or keeps the least or the greatest value (``updates.py``).
 
 from __future__ import annotations
 
-from dataclasses import field, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import asserts, is_random

@@ -14,11 +14,10 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import field
+from dataclasses import dataclass, field
 from functools import cache, partial
 from typing import Any, NamedTuple
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.selection import TypeAndDirection, nodes_of, steps_of
 from rayft.graph.storage.reading.interface import GraphReads

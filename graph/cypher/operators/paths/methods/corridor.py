@@ -7,11 +7,10 @@ remaining cost from each node.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.base import Execution, entity_ids
 from rayft.graph.cypher.operators.paths.histories import Histories
 from rayft.graph.cypher.operators.paths.methods.nearby import CostLimit

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.paths.methods.values import RowContext
 from rayft.graph.cypher.operators.paths.steps import StepValue
 from rayft.graph.traversal.path_sets import (

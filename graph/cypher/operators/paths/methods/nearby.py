@@ -8,11 +8,10 @@ a local search is safe.
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.paths.methods.values import RowContext
 from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
 from rayft.graph.cypher.runtime.evaluation import Compiled

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from traceback import clear_frames
 from types import TracebackType
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.base import Execution, slices
 from rayft.graph.cypher.operators.paths.steps import StepValue
 from rayft.graph.cypher.plan import EDGE, FROM, STEP

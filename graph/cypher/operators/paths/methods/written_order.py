@@ -15,12 +15,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 import numpy as np
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher.operators.paths.methods.folds import (
     CompiledFold,
     are_floats,

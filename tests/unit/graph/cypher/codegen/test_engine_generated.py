@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import count
 from random import Random
 from typing import Any
@@ -11,7 +11,6 @@ from typing import Any
 import pytest
 from small_shop import parameters, shop, statements
 
-from rayft._dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen import ADAPTIVE, ALWAYS, NEVER, Generated, Policy, program
 from rayft.graph.cypher.codegen.embedded import embedded
