@@ -11,9 +11,10 @@ import sys as _sys
 from typing import TYPE_CHECKING
 
 from rayft import actors as _actors
+from rayft.former import FormerNames as _FormerNames
 
 # For the pickles of earlier releases: see ``former/__init__.py``.
-_sys.path.append(f"{__path__[0]}/former")
+_sys.meta_path.append(_FormerNames())
 _actors.__path__.append(f"{__path__[0]}/former/actors")
 
 if TYPE_CHECKING:

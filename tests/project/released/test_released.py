@@ -114,14 +114,13 @@ def test_servers_write_the_names_of_the_releases_beside_files_of_the_user(tmp_pa
     assert modules == ["actors.server_actor", "actors.gateway_actor"]
 
 
-SAVED = """
-result = [pickle.dumps(pickle.loads(one)) for one in data]
-assert not [finder for finder in sys.meta_path if type(finder).__module__.startswith("rayft")]
-"""
+SAVED = "result = [pickle.dumps(pickle.loads(one)) for one in data]"
 
 
 @pytest.mark.extended
-def test_a_program_loads_what_it_saved_with_a_release(tmp_path: Path) -> None:
+@pytest.mark.parametrize("folder", ["data", "graph"])
+def test_a_program_loads_what_it_saved_with_a_release(tmp_path: Path, folder: str) -> None:
+    (tmp_path / folder).mkdir()  # Python takes any folder for a package
     kinds = ("values", "Record", "errors", "classes", "BackupHead")
     saved = [pickles(release)[kind] for release in RELEASES for kind in kinds]
     loaded = [_settled(pickle.loads(data)) for data in program(SAVED, tmp_path, saved)]
@@ -145,6 +144,39 @@ def test_the_users_packages_stay_the_users(tmp_path: Path) -> None:
         (tmp_path / name).mkdir()
         (tmp_path / name / "__init__.py").write_text("OWNER = 'user'")
     assert program(OWN_PACKAGES, tmp_path) == ("user", "user", None)
+
+
+ADDED_LATER = {
+    "path": "sys.path.append(data)",
+    "finder": """
+from importlib.machinery import PathFinder
+class Editable:
+    def find_spec(self, name, path, target=None):
+        return PathFinder.find_spec(name, [data])
+sys.meta_path.append(Editable())
+""",
+}
+
+
+@pytest.mark.parametrize("way", ADDED_LATER)
+def test_a_package_that_the_user_adds_later_goes_first(tmp_path: Path, way: str) -> None:
+    (tmp_path / "own/graph").mkdir(parents=True)
+    (tmp_path / "own/graph/__init__.py").write_text("OWNER = 'user'")
+    text = ADDED_LATER[way] + "\nimport graph\nresult = graph.OWNER"
+    assert program(text, tmp_path, str(tmp_path / "own")) == "user"
+
+
+def test_importing_rayft_leaves_the_module_path_alone(tmp_path: Path) -> None:
+    text = """if True:
+        import importlib.util, pkgutil, sys
+        before = list(sys.path)
+        import rayft, graph
+        assert sys.path == before
+        assert list(pkgutil.iter_modules(graph.__path__)) == []
+        assert importlib.util.find_spec("graph.engine") is None
+        assert importlib.util.find_spec("actors.storage") is None
+        """
+    subprocess.run([sys.executable, "-c", text], cwd=tmp_path, check=True, timeout=120)
 
 
 @pytest.mark.extended
