@@ -41,10 +41,14 @@ from rayft.actors.database.databases.directory import (
     DatabaseRecord,
     DirectoryChange,
 )
-from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import open_graph
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.context import RequestContext, parameters_of
+from rayft.actors.database.execution.database import Databases, open_graph
 from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.responder import Answering
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.execution.scheduler import Scheduler
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.storage.backup_file import (
@@ -111,19 +115,35 @@ class _BackupSelection:
 class Backups:
     """The backups that clients of this server are fetching. Thread-safe."""
 
-    def __init__(self, executor: Executor) -> None:
-        self._executor = executor
+    def __init__(
+        self,
+        guard: PrivilegeGuard,
+        settings: QuerySettings,
+        scheduler: Scheduler,
+        runtime: Runtime,
+        answer: Answering,
+    ) -> None:
+        self._guard = guard
+        self._settings = settings
+        self._scheduler = scheduler
+        self._runtime = runtime
+        self._answer = answer
         self._lock = threading.Lock()
         self._open: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
 
-    def begin(self, context: RequestContext, place: LogPlace, past: Root | None = None) -> None:
+    def begin(
+        self,
+        context: RequestContext,
+        databases: Databases,
+        place: LogPlace,
+        past: Root | None = None,
+    ) -> None:
         """Snapshot the committed graphs, and have a query thread stream the backup.
 
         ``past`` replaces the graph if a past state of one database is backed up.
 
         This runs in the state machine's thread, at the log position ``place``.
         """
-        databases = self._executor.databases
         directory, only, parent = databases.directory.without_branches(), "", None
         if context.request.database and context.database is not databases.system:
             only = context.database.name
@@ -143,10 +163,10 @@ class Backups:
         )
         # Store the dialect in each record, because the restoring cluster may not have Memgraph's as
         # its default.
-        if self._executor.settings.is_memgraph(None):
+        if self._settings.is_memgraph(None):
             directory = directory.changed(DirectoryChange(_with_dialect(directory)))
             branches = _with_dialect(branches)
-        users = self._executor.guard.users
+        users = self._guard.users
         selection = _BackupSelection(place.cluster_id, directory, branches, parent, users)
         numbers.update(number for one in branches for number in (one.number, ~one.number))
         found = map(databases.get, numbers)
@@ -167,7 +187,7 @@ class Backups:
         is_one_graph = first is not None and len(directory) == 1 and not context.request.database
 
         def file(created: str) -> Iterator[bytes]:
-            parameters, saved = self._executor.parameters(context), directory
+            parameters, saved = parameters_of(context), directory
             known, wanted = parameters.get("known"), self._wanted(context)
             manifest = None if wanted is None else selection.manifest(wanted)
             if manifest and not only and parameters.get("group") == directory.group:
@@ -184,14 +204,14 @@ class Backups:
                 return write_graph(graph_of(directory.default), place, created)
             return write_databases(saved, graph_of, place, created, only, manifest)
 
-        self._executor.scheduler.long(
+        self._scheduler.long(
             partial(self._first_reply, directory, bool(only), file, place), context
         )
 
     def _wanted(self, context: RequestContext) -> BackupRequest | None:
         """The requested contents; None if the backup gets no manifest. Raises ``GraphError``."""
         try:
-            given = self._executor.parameters(context).get("contents")
+            given = parameters_of(context).get("contents")
             wanted = None if given is None else convert(given, BackupRequest)
         except ValidationError as error:
             text = f"$contents is not valid: {error}. Nothing was done."
@@ -199,7 +219,7 @@ class Backups:
         # The same privileges as for SHOW USERS AS COMMANDS, which also reveals password hashes.
         if wanted and wanted.users:
             for action in (_P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE):
-                self._executor.guard.require(context.request, action)
+                self._guard.require(context.request, action)
         return wanted
 
     def _first_reply(
@@ -210,12 +230,11 @@ class Backups:
         place: LogPlace,
         context: RequestContext,
     ) -> Reply:
-        executor = self._executor
         if not is_chosen:
-            executor.guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
+            self._guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
             for record in directory:  # the user must be allowed to see all data in every database
-                executor.guard.check_access(context.request, record)
-        rows = _rows(file(date_time_of(executor.runtime.now()).iso_format()))
+                self._guard.check_access(context.request, record)
+        rows = _rows(file(date_time_of(self._runtime.now()).iso_format()))
         with self._lock:
             if len(self._open) >= limits.BACKUPS_MAX:
                 raise no_room(
@@ -225,4 +244,4 @@ class Backups:
             self._open.add(rows)
         assert context.transaction is not None, "the dispatcher has opened it"
         context.transaction.on(Event.RUN)
-        return executor.answer(context, Result(("part",), rows, "r"), place.index)
+        return self._answer(context, Result(("part",), rows, "r"), place.index)

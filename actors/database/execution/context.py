@@ -20,7 +20,7 @@ from rayft.actors.database.execution.needs import Demand
 from rayft.actors.database.execution.query_threads import checkpoint
 from rayft.actors.database.execution.stages import MOVES, PAST_ABORT, Event, Stage
 from rayft.actors.database.execution.statement_context import StatementContext
-from rayft.actors.database.rpc.dialects import HANDLE_DIALECT
+from rayft.actors.database.rpc.dialects import DIALECTS, HANDLE_DIALECT
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.actors.database.statements.transaction_rows import transaction_name
@@ -35,12 +35,14 @@ from rayft.graph.storage.writes.conflict_keys import ConflictKeys
 __all__ = [
     "OWN_GATEWAY",
     "UNBOUND",
+    "ContextOf",
     "OpenTransaction",
     "Reason",
     "RequestContext",
     "Unanswered",
     "client_metadata",
     "is_own_key",
+    "parameters_of",
 ]
 
 Kind = TypeVar("Kind", bound=Request)
@@ -241,6 +243,18 @@ class RequestContext(Struct, eq=False):
         """Make the reply for ``error``. Unlike ``failure``, never substitute an abort's reason."""
         self.error_parts = error.parts if isinstance(error, GraphError) else None
         return failure(self.request, error)
+
+
+# Returns the context in which a transaction's statements run (``Executor.context_of``).
+ContextOf = Callable[[OpenTransaction], "StatementContext"]
+
+
+def parameters_of(context: RequestContext) -> dict[str, Any]:
+    """The parameters of a request's statement. Raises ``BoltError``."""
+    statement = context.statement
+    if statement is None or not statement.parameters:
+        return {}
+    return decode_parameters(statement.parameters, DIALECTS[statement.dialect])
 
 
 def is_own_key(idempotency_key: bytes) -> bool:

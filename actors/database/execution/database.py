@@ -621,6 +621,8 @@ class Databases:
         self.suspended: set[int] = set()
         self.damage_error = damage_error  # makes the error for a suspended database from its number
         self.restored_count = 0
+        self.exchange_count = 0  # counts the graphs replaced wholesale, as by a restore or a reset
+        self.restated_count = 0  # counts the applied ``ZonesRestated`` commands
         self.transit: Transit | None = None  # the state of this group's last database move
         self._dropped_count = 0
         # The superseded views, each with the log index at which it was replaced. None unless old

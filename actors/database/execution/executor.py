@@ -25,6 +25,7 @@ from msgspec.structs import replace
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.catalog import Catalog
 from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM, DatabaseDirectory
 from rayft.actors.database.databases.positions import split_position
 from rayft.actors.database.execution.binding import Binder
@@ -33,6 +34,7 @@ from rayft.actors.database.execution.context import (
     OpenTransaction,
     RequestContext,
     Unanswered,
+    parameters_of,
 )
 from rayft.actors.database.execution.database import (
     Databases,
@@ -57,21 +59,19 @@ from rayft.actors.database.execution.open_transactions import OpenTransactions
 from rayft.actors.database.execution.projections import caller_of, check_catalog_access
 from rayft.actors.database.execution.query_log import QueryLog
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.execution.results import ResultCursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
-from rayft.actors.database.execution.scheduler import Outcome, Replies, Scheduler
-from rayft.actors.database.execution.stages import Event, Stage
+from rayft.actors.database.execution.scheduler import Outcome, Scheduler
+from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.execution.wall_clock import WallClock
-from rayft.actors.database.groups.status import awaiting_since
 from rayft.actors.database.past.states import RetentionWindow
-from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.redirects import elsewhere, moving
-from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
+from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import (
     ANY_STALENESS,
-    SHARED_CHANGES,
     Backup,
     Begin,
     ChangeLog,
@@ -81,12 +81,9 @@ from rayft.actors.database.rpc.requests import (
     MovedHead,
     Pull,
     ReadPart,
-    Request,
     Restore,
-    Rollback,
     SetLanguage,
 )
-from rayft.bolt.records import decode_parameters
 from rayft.bolt.row_parameters import decode_with_rows
 from rayft.graph.authorization.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.cypher.runtime.budget import StatementCaller
@@ -98,7 +95,7 @@ __all__ = ["Executor"]
 
 
 class Executor:
-    """Runs statements in their transactions, and sends the replies.
+    """Runs statements in their transactions, and has its ``responder`` send the replies.
 
     It is thread-safe, but only one thread may call the methods ``set_...``.
 
@@ -143,11 +140,15 @@ class Executor:
             admit,
             shrink_readers,
         )
-        self.scheduler = Scheduler(run_short, runtime, self.reply_all, failure, self.refusal)
+        self.responder = Responder(
+            send, self.transactions, self.query_log, runtime.clock, self._catalog
+        )
+        self.scheduler = Scheduler(
+            run_short, runtime, self.responder.reply_all, failure, self.refusal
+        )
         self.refresher = Refresher(self._start, after_pending)
         self.names_version = 0  # rises with each change of databases or users
         self._directory: DatabaseDirectory | None = None
-        self._send = send
         self._before_long = before_long
 
     def set_functions(self, databases: Databases, functions: Mapping[str, bytes]) -> None:
@@ -192,6 +193,9 @@ class Executor:
                 self.transactions.abort(transaction, error)
 
     # ----------------------------------------------------------------- databases
+
+    def _catalog(self) -> Catalog:
+        return self.databases.directory.catalog
 
     def bind(self, context: RequestContext) -> None:
         """Find the database that a request names, and check that its user may use that database.
@@ -283,22 +287,14 @@ class Executor:
         if len(context.statement.parameters) > limits.SHORT_REQUEST_BYTES_MAX:
             context.parameters = self.memory.decode(context, self._large_parameters)
         else:
-            context.parameters = self.parameters(context)
+            context.parameters = parameters_of(context)
         context.is_decoded = True
-
-    @staticmethod
-    def parameters(context: RequestContext) -> dict[str, Any]:
-        """The parameters of a request's statement. Raises ``BoltError``."""
-        statement = context.statement
-        if statement is None or not statement.parameters:
-            return {}
-        return decode_parameters(statement.parameters, DIALECTS[statement.dialect])
 
     def _large_parameters(self, context: RequestContext) -> dict[str, Any]:
         statement, prepared = context.statement, context.prepared
         assert statement is not None and prepared is not None
         if (name := rows_parameter(prepared)) is None:
-            return self.parameters(context)
+            return parameters_of(context)
         return decode_with_rows(statement.parameters, DIALECTS[statement.dialect], name)
 
     def begin(self, context: RequestContext, view: View) -> None:
@@ -306,7 +302,7 @@ class Executor:
         transaction = context.transaction
         assert transaction is not None, "the dispatcher has opened it"
         if transaction.may_write and (not view.term or view.term != context.request.term):
-            self.reply(context, context.reply(Status.NOT_LEADER, view.term))
+            self.responder.reply(context, context.reply(Status.NOT_LEADER, view.term))
             return
         transaction.view = view
         self.scheduler.run(self.set_up, context)
@@ -527,6 +523,10 @@ class Executor:
             transaction.context = found
         return found
 
+    def part_context(self) -> StatementContext:
+        """The context for a part of another process's parallel read, which has no user."""
+        return self.binder.unbound.limited(memory=self.memory)
+
     def context_before_view(self, waiting: RequestContext) -> StatementContext:
         """The context of a request that still waits for its view of the database.
 
@@ -632,57 +632,6 @@ class Executor:
         if cursor.finished:
             self.transactions.remove_cursor(cursor)
         return reply
-
-    # ----------------------------------------------------------------- replies
-
-    def reply(self, context: RequestContext, reply: Reply) -> None:
-        self.reply_all([(context, reply)])
-
-    def fail(self, context: RequestContext, error: BaseException) -> None:
-        self.reply(context, context.error_reply(error))
-
-    def reply_all(self, replies: Replies) -> None:
-        """Send replies in one batch per gateway, and close the transactions that they end."""
-        by_gateway: dict[int, list[Reply]] = {}
-        now = self.runtime.clock()
-        for context, reply in replies:
-            if context.on_reply is not None:
-                context.on_reply(context, reply)
-                continue
-            self.query_log.record(context, reply, now)
-            if context.transaction is not None:
-                self._after_reply(context.transaction, context.request, reply, now)
-            elif isinstance(context.request, (*SHARED_CHANGES, requests.Outcome)):
-                self._name_awaited(context.request, reply)
-            by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
-        for gateway, batch in by_gateway.items():
-            self._send(gateway, batch)
-
-    def _name_awaited(self, request: Request, reply: Reply) -> None:
-        """If the groups' shared state has changed, list in the reply the groups to wait for.
-
-        The gateway publishes the change to those groups before it answers its client.
-        """
-        catalog = self.databases.directory.catalog
-        if catalog.further and not (request.group or reply.head) and reply.status is Status.DONE:
-            reply.head = awaiting_since(catalog, reply.index)
-
-    def _after_reply(
-        self, transaction: OpenTransaction, request: Request, reply: Reply, now: float
-    ) -> None:
-        """Close a transaction that a reply ends, or let it wait for its next request."""
-        kind, has_succeeded = type(request), reply.status in SUCCESSES
-        if kind is Begin and has_succeeded:
-            reply.database = transaction.database_name
-        is_last = transaction.autocommit or kind is Commit or kind is Rollback
-        if not has_succeeded or (is_last and reply.status is Status.DONE):
-            self.transactions.close(transaction)
-            return
-        transaction.running, transaction.used_at = None, now
-        if transaction.needs_log():
-            transaction.on(Event.ANSWER)
-        else:
-            reply.unwritten = transaction.on(Event.ANSWER_UNWRITTEN) is not None
 
 
 def _forget_start(context: RequestContext) -> None:

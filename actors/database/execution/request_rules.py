@@ -48,7 +48,7 @@ def accept(executor: Executor, gateway: int, request: Any, now: float) -> Reques
     if kind is Run or kind is Commit or kind is Rollback:
         context.transaction = transactions.find(gateway, request.transaction)
     if kind is Rollback:
-        executor.reply(context, context.reply())
+        executor.responder.reply(context, context.reply())
         return None
     return context
 
@@ -83,5 +83,5 @@ def proceed(executor: Executor, context: RequestContext) -> bool:
         executor.guard.check_rights(request, record, tuple(transaction.rights))
     if transaction.view is None or transaction.needs_log():
         return True
-    executor.reply(context, context.reply(index=transaction.view.index))
+    executor.responder.reply(context, context.reply(index=transaction.view.index))
     return False

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.parts.exchange import Exchange
 from rayft.actors.database.parts.helper import Helper
 from rayft.actors.database.parts.relay import Readers, Relay
@@ -14,7 +14,6 @@ from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.peer_messages import SendNote
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.kept_views import KeptViews
-from rayft.actors.database.state_machine.replica import Replica
 
 __all__ = ["reader_exchange", "server_exchange"]
 
@@ -22,10 +21,9 @@ __all__ = ["reader_exchange", "server_exchange"]
 def server_exchange(
     runtime: Runtime,
     threads: PartThreads,
-    replica: Replica,
     views: Callable[[], KeptViews],
     host: Host,
-    executor: Callable[[], Executor],
+    context: Callable[[], StatementContext],
     readers: Readers,
     peers: Callable[[], Collection[int]],
 ) -> tuple[Exchange, Relay]:
@@ -38,7 +36,7 @@ def server_exchange(
         lambda peer, note: host.post(SendNote(peer, note)),
         runtime.clock,
     )
-    helper = Helper(runtime, threads, views, host.submit, executor, relay.send)
+    helper = Helper(runtime, threads, views, host.submit, context, relay.send)
     exchange: Exchange = Exchange(runtime, threads, helper, relay.send, relay.has_helpers, 0)
     return exchange, relay
 
@@ -48,12 +46,12 @@ def reader_exchange(
     threads: PartThreads,
     views: KeptViews,
     in_lane: Callable[[Task], None],
-    executor: Callable[[], Executor],
+    context: Callable[[], StatementContext],
     send: Callable[[PartNote], None],
 ) -> Exchange:
     """Build a reader's ``Exchange``.
 
     A reader helps other processes with only one thread, since the other cores have readers, too.
     """
-    helper = Helper(runtime, threads.one(), lambda: views, in_lane, executor, send)
+    helper = Helper(runtime, threads.one(), lambda: views, in_lane, context, send)
     return Exchange(runtime, threads, helper, send, lambda is_asked: True, 1)

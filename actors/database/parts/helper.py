@@ -12,8 +12,8 @@ from functools import partial
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import View
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.rpc.part_notes import (
     Address,
@@ -54,7 +54,7 @@ class Helper:
         threads: the thread pool for the parts. It is empty on a witness, which has no graph.
         in_lane: queues a task for the thread that applies the log. This also wakes that thread,
             so that it applies any deferred entries.
-        executor: returns the executor, which provides the statement context and the memory pool.
+        context: returns a context without a user, whose memory is charged to the process's pool.
     """
 
     def __init__(
@@ -63,11 +63,14 @@ class Helper:
         threads: PartThreads,
         views: Callable[[], KeptViews],
         in_lane: Callable[[Task], None],
-        executor: Callable[[], Executor],
+        context: Callable[[], StatementContext],
         send: Callable[[PartNote], None],
     ) -> None:
         self.views, self.in_lane = views, in_lane
-        self._runtime, self._threads, self._executor, self._send = runtime, threads, executor, send
+        self._runtime = runtime
+        self._threads = threads
+        self._context = context
+        self._send = send
         self._lock = threading.Lock()
         self._reads: dict[int, _Read] = {}
 
@@ -134,11 +137,10 @@ class Helper:
         self._threads.submit(partial(self._run, read, read.root, part))
 
     def _run(self, read: _Read, root: Root, part: RunPart) -> None:
-        executor, outcome = self._executor(), b""
-        own = executor.binder.unbound.limited(
+        outcome = b""
+        own = self._context().limited(
             deadline_s=read.heard_at + read.hold.seconds_left,
             cancelled=lambda: read.is_dropped,
-            memory=executor.memory,
         )
         try:
             if not read.is_dropped:

@@ -15,7 +15,7 @@ from math import inf
 from msgspec import Struct
 
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.readers.board import Board, Posting
 from rayft.actors.database.readers.log_follower import LogFollower
 from rayft.actors.database.readers.messages import Entries, EntriesWanted, IndexWanted, ToServer
@@ -53,15 +53,16 @@ class Following:
         self,
         follower: LogFollower,
         board: Board | None,
-        executor: Executor,
+        memory: MemoryPool,
+        clock: Callable[[], float],
         send: Callable[[ToServer], None],
         changed: Callable[[], None],
     ) -> None:
         self.committed = 0  # the highest index that is known to be committed
         self._follower = follower
         self._board = board
-        self._memory = executor.memory
-        self._clock = executor.runtime.clock
+        self._memory = memory
+        self._clock = clock
         self._send = send
         self._changed = changed
         self._arrived: list[Waiting] = []

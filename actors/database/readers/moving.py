@@ -80,7 +80,7 @@ def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: 
         kept.find(moved.database, moved.index, partial(_adopt_read, executor, moved, context))
         return
     if not newest.term or newest.term != request.term:
-        executor.reply(context, context.reply(Status.NOT_LEADER, newest.term))
+        executor.responder.reply(context, context.reply(Status.NOT_LEADER, newest.term))
         return
     if (view := kept.at(context.database, moved.index)) is not None and view.term != newest.term:
         view = None
@@ -94,7 +94,7 @@ def _adopt_read(
     transaction = context.transaction
     assert transaction is not None, "the dispatcher has opened it"
     if kept is None or context.database.record.number != moved.database:
-        executor.reply(context, context.reply(Status.DECLINED))
+        executor.responder.reply(context, context.reply(Status.DECLINED))
         return
     transaction.view, transaction.statements = View(kept.root, moved.index), 1
     own = executor.context_of(transaction)

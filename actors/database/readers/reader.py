@@ -118,7 +118,7 @@ class Reader(Keeper):
             part_threads,
             self._views,
             lambda task: links.submit(task),
-            lambda: self.executor,
+            lambda: self.executor.part_context(),
             lambda note: self._send(messages.Parts(note)),
         )
         runtime = self.parts.within(runtime)
@@ -132,8 +132,17 @@ class Reader(Keeper):
             failure=self._failure,
         )
         self._transactions = self.executor.transactions
-        self._following = Following(self.follower, board, self.executor, self._send, self._update)
-        self._backups = Backups(self.executor)
+        self._responder = self.executor.responder
+        self._following = Following(
+            self.follower, board, self.executor.memory, runtime.clock, self._send, self._update
+        )
+        self._backups = Backups(
+            self.executor.guard,
+            settings,
+            self.executor.scheduler,
+            runtime,
+            self.executor.answer,
+        )
         self._backup_count = 0
         self._clock = runtime.clock
         self._links = links
@@ -204,7 +213,7 @@ class Reader(Keeper):
                 try:
                     self._following.add(self._waiting(context))
                 except Exception as error:
-                    executor.fail(context, error)
+                    self._responder.fail(context, error)
 
     def finish(self) -> float:
         """Serve the waiting requests, after each batch of tasks.
@@ -256,7 +265,7 @@ class Reader(Keeper):
             value = [name for name, transaction in found.items() if transaction is not None]
         else:
             value = running_transactions.transaction_rows(executor, request)
-        executor.reply(context, context.reply(body=pack(value)))
+        self._responder.reply(context, context.reply(body=pack(value)))
 
     # ----------------------------------------------------------------- statements
 
@@ -265,7 +274,7 @@ class Reader(Keeper):
         assert transaction is not None, "it was opened"
         replica = self.follower.replica
         if not has_state:
-            executor.reply(context, context.reply(Status.NOT_LEADER))
+            self._responder.reply(context, context.reply(Status.NOT_LEADER))
             return
         try:
             executor.guard.check(request)
@@ -274,7 +283,7 @@ class Reader(Keeper):
                 self._backup_count += 1
                 self._note_long(context)
                 place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
-                self._backups.begin(context, place)
+                self._backups.begin(context, self.executor.databases, place)
                 return
             if is_fit := self._may_begin(context, transaction):
                 root = context.database.view()
@@ -282,7 +291,7 @@ class Reader(Keeper):
         except Exception:  # the server finds the error, too, and logs it
             is_fit = False
         if not is_fit:
-            executor.reply(context, context.reply(Status.DECLINED))
+            self._responder.reply(context, context.reply(Status.DECLINED))
             return
         if self._held_due == inf and not transaction.autocommit:
             self._held_due = context.received + HELD_SECONDS
@@ -333,7 +342,7 @@ class Reader(Keeper):
             transaction.check_not_aborted()
             is_fit = self._prepare(context, transaction)
         except Exception as error:
-            executor.fail(context, error)
+            self._responder.fail(context, error)
             return
         if transaction.may_write:
             is_fit &= has_state
@@ -342,7 +351,7 @@ class Reader(Keeper):
         if is_fit:
             self._run(context)
         elif reply := self._decline(context):
-            executor.reply(context, reply)
+            self._responder.reply(context, reply)
 
     def _run(self, context: RequestContext) -> None:
         if self._held_due == inf and context.transaction and not context.transaction.autocommit:

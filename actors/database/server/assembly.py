@@ -512,10 +512,9 @@ class Assembly(Keeper):
         return server_exchange(
             self._around,
             self._around.part_threads if has_graph else NO_THREADS,
-            self.replica,
             lambda: self.machine.kept_views,
             self,
-            lambda: self.executor,
+            lambda: self.executor.part_context(),
             lambda only_ready: self.fleet.part_takers(only_ready),
             lambda: self._other_members() & {server for server, _ in self._links.connected()},
         )

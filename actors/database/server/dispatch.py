@@ -92,10 +92,17 @@ class Dispatcher:
     ) -> None:
         self._machine = machine
         self._fleet = fleet
-        self._executor = machine.executor
-        self._transactions = machine.executor.transactions
+        self._executor = executor = machine.executor
+        self._responder = executor.responder
+        self._transactions = executor.transactions
         self._inform = inform
-        self._backups = Backups(machine.executor)
+        self._backups = Backups(
+            executor.guard,
+            executor.settings,
+            executor.scheduler,
+            executor.runtime,
+            executor.answer,
+        )
         # The reads and writes of one message are passed on as batches.
         self._reads: list[RequestContext] = []
         self._writes: list[RequestContext] = []
@@ -111,7 +118,7 @@ class Dispatcher:
                 replies.append((context, reply))
         reads, writes, self._reads, self._writes = self._reads, self._writes, [], []
         if replies:
-            executor.reply_all(replies)
+            self._responder.reply_all(replies)
         if writes:
             self._machine.writer.submit(writes)
         if reads:
@@ -211,7 +218,7 @@ class Dispatcher:
         try:
             then = self._way_of(context)
         except Exception as error:
-            self._executor.fail(context, error)
+            self._responder.fail(context, error)
             return
         give_way()
         if then is not None:
@@ -239,8 +246,14 @@ class Dispatcher:
                 "rayft.transaction_id. Nothing was done; run it without one.",
                 code=codes.STATEMENT_ARGUMENT_ERROR,
             )
-        writer = self._machine.writer
-        return partial(BatchedRun, self._executor, lambda one: writer.submit([one], admitted=True))
+        executor = self._executor
+        return partial(
+            BatchedRun,
+            executor.context_of,
+            executor.answer,
+            self._responder,
+            self._machine.writer.resubmit,
+        )
 
     def _begin_in_past(self, context: RequestContext, view: View) -> None:
         """Begin a transaction on the past state that its request names, in any thread."""
@@ -295,7 +308,7 @@ class Dispatcher:
             record = whole.database.record
             state = Reply(request.id, Status.DECLINED, whole.view.index, record.number)
             state.database = record.name
-            self._executor.reply(context, state)
+            self._responder.reply(context, state)
         else:
             self._executor.begin(context, whole.view)
 
@@ -304,7 +317,7 @@ class Dispatcher:
 
         def answer() -> None:
             self._bind_loosely(context)
-            machine.executor.reply(
+            self._responder.reply(
                 context, outcome_reply(machine.executor, machine.replica, context)
             )
 
@@ -318,7 +331,7 @@ class Dispatcher:
 
         def reply(replies: list[Reply | None]) -> None:
             values = [one and unpack(one.body, 0, RESULTS)[0] for one in replies]
-            self._executor.reply(context, _packed(context, answer(values)))
+            self._responder.reply(context, _packed(context, answer(values)))
 
         if self._fleet is None:
             reply([])
@@ -372,11 +385,11 @@ class Dispatcher:
 
         def begin() -> None:
             place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
-            self._backups.begin(context, place)
+            self._backups.begin(context, self._executor.databases, place)
 
         def begin_in_past(state: PastState) -> None:
             place = LogPlace(max(state.last_index, 0), replica.applied_term, replica.cluster_id)
-            self._backups.begin(context, place, state.root)
+            self._backups.begin(context, self._executor.databases, place, state.root)
 
         def on_view(context: RequestContext, view: View) -> None:
             if context.position:
@@ -409,7 +422,7 @@ class Dispatcher:
             if context.position:
                 record = structs.replace(record, name=context.position.in_database(record.name))
             found = encode_records([record])
-            self._executor.reply(context, _packed(context, found, view.index))
+            self._responder.reply(context, _packed(context, found, view.index))
 
         self._read(context, answer)
 
@@ -428,7 +441,7 @@ class Dispatcher:
                 "home": home,
                 "inherited": directory.inherited,
             }
-            self._executor.reply(context, _packed(context, found, view.index))
+            self._responder.reply(context, _packed(context, found, view.index))
 
         self._read(context, answer)
 
@@ -466,9 +479,9 @@ class Dispatcher:
                 kept = (one for one in named if databases.pasts.get(one.record.number))
                 rows = [row(one) for one in kept if guard.may_see(request, one.record)]
             except GraphError as error:
-                self._executor.fail(context, error)
+                self._responder.fail(context, error)
                 return
-            self._executor.reply(context, _packed(context, rows, machine.replica.applied_index))
+            self._responder.reply(context, _packed(context, rows, machine.replica.applied_index))
 
         self._read(context, lambda *_: machine.host.submit(answer))
 
@@ -491,7 +504,7 @@ class Dispatcher:
             assert isinstance(context.request, (requests.ShowUsers, requests.ShowMyself))
             directory = self._executor.databases.directory
             users = shown_users(self._executor.guard, directory, context.request)
-            self._executor.reply(context, _packed(context, users, view.index))
+            self._responder.reply(context, _packed(context, users, view.index))
 
         self._read(context, answer)
 
@@ -505,7 +518,7 @@ class Dispatcher:
 
         if request.read_only:
             return reply(machine.has_graph and machine.reading.is_current())
-        self._read(context, lambda *_: self._executor.reply(context, reply(True)))
+        self._read(context, lambda *_: self._responder.reply(context, reply(True)))
         return None
 
     def _read_catalog(self, context: RequestContext) -> Reply | None:
@@ -525,7 +538,7 @@ class Dispatcher:
 
         # This runs between two log entries, so the reported catalog version is fully applied.
         def answer() -> None:
-            self._executor.reply(context, reply())
+            self._responder.reply(context, reply())
 
         self._read(context, lambda *_: self._machine.host.submit(answer))
         return None
@@ -536,9 +549,9 @@ class Dispatcher:
             try:
                 copy = self._machine.commands.sharing.copy_for(request)
             except GraphError as error:
-                self._executor.fail(context, error)
+                self._responder.fail(context, error)
             else:
-                self._executor.reply(context, _packed(context, copy.encode()))
+                self._responder.reply(context, _packed(context, copy.encode()))
 
         self._read(context, lambda *_: self._machine.host.submit(answer))
 
@@ -552,7 +565,7 @@ class Dispatcher:
 
     def _free_memory(self, context: RequestContext) -> None:
         reply = _packed(context, True)
-        self._machine.host.free_memory(partial(self._executor.reply, context, reply))
+        self._machine.host.free_memory(partial(self._responder.reply, context, reply))
 
     def _erase(self, context: RequestContext) -> None:
         request, machine = context.request_as(requests.EraseDeletedData), self._machine
@@ -568,7 +581,7 @@ class Dispatcher:
             number = record.number if record.parent is None else record.parent
 
         def answer(*result: Any) -> None:
-            self._executor.reply(context, _packed(context, list(result)))
+            self._responder.reply(context, _packed(context, list(result)))
 
         machine.host.erase(number, request, answer)
 

@@ -37,11 +37,11 @@ from msgspec.structs import replace
 
 from rayft.actors.base import limits
 from rayft.actors.database.admission.job import rank_after
-from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.context import ContextOf, RequestContext
 from rayft.actors.database.execution.database import View
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.execution.jobs import job_of
+from rayft.actors.database.execution.responder import Answering, Responder
 from rayft.actors.database.execution.runtime import QueryTask
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.redirects import is_redirect
@@ -80,7 +80,9 @@ class BatchedRun:
 
     def __init__(
         self,
-        executor: Executor,
+        context_of: ContextOf,
+        answer: Answering,
+        responder: Responder,
         submit: Callable[[RequestContext], None],
         context: RequestContext,
         view: View,
@@ -88,14 +90,15 @@ class BatchedRun:
     ) -> None:
         assert context.prepared is not None and context.transaction is not None
         self._submit_write = submit
-        self._executor = executor
+        self._answer = answer
+        self._responder = responder
         self._context = context
         self._transaction = context.transaction
         self._transaction.is_batched = True
         self._root, self._index = view.root, view.index
         self._version = view.version  # the ids in the statement's rows are those of this version
         self._has_gap = False  # a proposed batch was undone; set by the state machine's thread
-        self._own = executor.context_of(context.transaction)
+        self._own = context_of(context.transaction)
         self._statement = split or BatchedStatement(
             context.prepared,
             context.parameters,
@@ -153,7 +156,7 @@ class BatchedRun:
     def _queue_turn(self) -> None:
         task = job_of(QueryTask, self._turn, self._context)
         task.rank = rank_after(self._statement.steps)
-        self._executor.runtime.run_reads(task)
+        self._own.runtime.run_reads(task)
 
     # ----------------------------------------------------------------- a query thread
 
@@ -226,10 +229,10 @@ class BatchedRun:
             statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
         result = statement.result()
         result.notifications = statement.notifications(self._root)
-        reply = self._executor.answer(self._context, result, self._index)
+        reply = self._answer(self._context, result, self._index)
         reply.committed = reply.status is not Status.DONE and statement.batches > 0
         self._has_answered = True
-        self._executor.reply(self._context, reply)
+        self._responder.reply(self._context, reply)
 
     def _submit(self, step: BatchStep) -> None:
         batch = _Batch()
@@ -250,7 +253,7 @@ class BatchedRun:
         self._end = None  # an error's traceback refers to this object, and would keep it alive
         if isinstance(end, Reply):
             if not statement.batches:  # nothing is committed, so the gateway may send it again
-                self._executor.reply(self._context, end)
+                self._responder.reply(self._context, end)
                 return
             end = GraphError(
                 "This server no longer leads, or cannot reach a majority in time, so the rest of "
@@ -260,4 +263,4 @@ class BatchedRun:
         shown = for_client(end)
         if not isinstance(shown, GraphError):
             shown = GraphError(shown.message, code=shown.code)
-        self._executor.fail(self._context, statement.ended(shown))
+        self._responder.fail(self._context, statement.ended(shown))

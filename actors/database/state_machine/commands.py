@@ -16,6 +16,7 @@ from uuid import UUID
 
 from rayft._lazy_modules import LazyModule
 from rayft.actors.base import formats
+from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.databases.changes import (
@@ -29,7 +30,7 @@ from rayft.actors.database.databases.changes import (
     decode_change,
 )
 from rayft.actors.database.databases.directory import SEPARATOR
-from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.context import RequestContext, parameters_of
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.needs import privileges_for_databases
@@ -52,13 +53,20 @@ from rayft.actors.database.state_machine.engine_changes import engine_change
 from rayft.actors.database.state_machine.forks.branching import Branching
 from rayft.actors.database.state_machine.forks.past_commands import PastCommands
 from rayft.actors.database.state_machine.forks.past_states import PastStates
+from rayft.actors.database.state_machine.forks.side_work import SideWork
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import NOBODY, DatabasesChanged, UsersChanged
 from rayft.actors.database.state_machine.moving.mover import Mover
 from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.restoring.restore_state import StateSteps
 from rayft.actors.database.state_machine.restoring.restorer import Restorer
 from rayft.actors.database.state_machine.sharing import GroupSharing
 from rayft.actors.database.state_machine.user_registry import may_revoke, users_change
+from rayft.actors.database.statements.restore_statements import (
+    DenialsWanted,
+    StandbyStatus,
+    parse_restore,
+)
 from rayft.bolt.packer import Packer
 
 if TYPE_CHECKING:
@@ -73,6 +81,7 @@ __all__ = ["CommandQueue"]
 # The maximum number of queued commands. Each needs its own replication round.
 WAITING_MAX = 256
 _UNCHANGED = Packer().pack("unchanged")
+_READING_STEPS = StandbyStatus(None), DenialsWanted()
 
 
 class CommandQueue:
@@ -85,15 +94,43 @@ class CommandQueue:
         self, replica: Replica, executor: Executor, writer: Writer, restorer: Restorer, host: Host
     ) -> None:
         self._replica = replica
-        self._executor = executor
+        self._rebind = executor.rebind
         self._writer = writer
         self._restorer = restorer
         self._host = host
-        self.sharing = GroupSharing(replica, host)
-        self.past_states = states = PastStates(replica, executor, host)
-        self._branching = Branching(replica, executor, writer, host, states, self._resume)
-        self._past = PastCommands(replica, executor, writer, states, self._resume)
-        self._mover = Mover(replica, executor, writer, host, self._resume)
+        self._databases = databases = replica.databases
+        self._responder = responder = executor.responder
+        self._guard = guard = executor.guard
+        self._settings = settings = executor.settings
+        self._runtime = runtime = executor.runtime
+        side_work = SideWork(runtime, executor.memory, responder, host.submit)
+        self.sharing = GroupSharing(replica, databases, host)
+        states = PastStates(
+            replica, databases.pasts, executor.window, side_work, responder, runtime
+        )
+        self.past_states = states
+        self._branching = Branching(
+            replica,
+            writer,
+            states,
+            side_work,
+            responder,
+            guard,
+            settings,
+            executor.wall_clock,
+            self._resume,
+        )
+        self._past = PastCommands(databases, writer, states, runtime, self._resume)
+        self._mover = Mover(
+            replica,
+            writer,
+            executor.transactions,
+            side_work,
+            responder,
+            runtime.clock,
+            self._resume,
+        )
+        self._steps = StateSteps(databases, writer, responder, guard, runtime)
         # Each command is paired with the result that a query thread prepared for it, or None.
         self.waiting: deque[tuple[RequestContext, object]] = deque()
         self._proposed = 0  # the replica's version after the last command
@@ -102,7 +139,7 @@ class CommandQueue:
 
     def submit(self, context: RequestContext) -> None:
         if len(self.waiting) >= WAITING_MAX:
-            self._executor.reply(context, context.reply(Status.OVERLOADED))
+            self._responder.reply(context, context.reply(Status.OVERLOADED))
         else:
             self.waiting.append((context, None))
 
@@ -111,23 +148,25 @@ class CommandQueue:
 
     def turn(self) -> None:
         """Execute or refuse the commands that need not wait any longer."""
-        replica, executor = self._replica, self._executor
+        replica = self._replica
         while self.waiting:
             context, prepared = self.waiting.popleft()
             if not replica.leads_in(context.request.term):
-                executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
-            elif context.deadline < executor.runtime.clock():
-                executor.reply(context, context.reply(Status.OVERLOADED))
+                self._responder.reply(
+                    context, context.reply(Status.NOT_LEADER, replica.soft_state.term)
+                )
+            elif context.deadline < self._runtime.clock():
+                self._responder.reply(context, context.reply(Status.OVERLOADED))
             elif not self._may_propose():
                 self._resume(context, prepared)
                 return
-            elif (refusal := executor.rebind(context)) is not None:
-                executor.reply(context, refusal)
+            elif (refusal := self._rebind(context)) is not None:
+                self._responder.reply(context, refusal)
             else:
                 try:
                     self._execute(context, prepared)
                 except Exception as error:
-                    executor.fail(context, error)
+                    self._responder.fail(context, error)
                 self._proposed = replica.version
 
     def sweep(self) -> None:
@@ -145,9 +184,11 @@ class CommandQueue:
         """Take a step in giving offsets to old date-times. Return whether the next may follow."""
         if not self._may_migrate():
             return False
-        self.migration = self.migration or zone_migration.ZoneMigration(self._replica, self._writer)
+        self.migration = self.migration or zone_migration.ZoneMigration(
+            self._databases, self._writer, self._replica.take_lead
+        )
         version = self._replica.version
-        has_advanced = self.migration.step(self._executor.runtime.clock())
+        has_advanced = self.migration.step(self._runtime.clock())
         if self._replica.version != version:
             self._proposed = self._replica.version
         return has_advanced
@@ -155,7 +196,7 @@ class CommandQueue:
     def migrate_privileges(self) -> None:
         """Give offsets to the date-times in privileges, after an upgrade or a restore."""
         users = self._replica.users
-        is_first = self._replica.databases.directory.group == FIRST_GROUP
+        is_first = self._databases.directory.group == FIRST_GROUP
         if users is self._restated_users or not is_first or not self._may_migrate():
             return
         has_conditions = any(role.conditions for role in users.roles.values()) or any(
@@ -180,18 +221,19 @@ class CommandQueue:
         return is_settled and writer.has_room() and not writer.changes_directory
 
     def _execute(self, context: RequestContext, prepared: object) -> None:
-        replica, executor, request = self._replica, self._executor, context.request
+        replica = self._replica
+        request = context.request
         # Check again, because the user may have been dropped while the command was queued.
-        executor.guard.check(request)
+        self._guard.check(request)
         if isinstance(request, Restore):
-            self._restorer.execute(context)
+            self._restore(context)
             return
         if isinstance(request, MoveStep):
             self._mover.execute(context, prepared)
             return
         if isinstance(request, (ChangeGroups, TakeCopy)):
             if (command := self.sharing.decide(context)) is None:
-                executor.reply(context, context.reply(body=_UNCHANGED))
+                self._responder.reply(context, context.reply(body=_UNCHANGED))
             else:
                 self._propose_directory(context, command)
             return
@@ -201,11 +243,11 @@ class CommandQueue:
                 self._branching.execute(context, change, self._circumstances(context), prepared)
                 return
             if SEPARATOR in change.name or isinstance(change, ResetDatabase | ErasePast):
-                replica.databases.check_held(change.name)
-                replica.databases.check_not_frozen(change.name)
-            record = replica.databases.directory.named(change.name)
+                self._databases.check_held(change.name)
+                self._databases.check_not_frozen(change.name)
+            record = self._databases.directory.named(change.name)
             for action in privileges_for_databases(change):
-                executor.guard.require(request, action, record)
+                self._guard.require(request, action, record)
             if isinstance(change, ResetDatabase):
                 self._past.reset(context, change, prepared)
             elif isinstance(change, ErasePast):
@@ -214,8 +256,8 @@ class CommandQueue:
                 self._change_databases(context, change)
             return
         if isinstance(request, SetLanguage):
-            name = request.database or executor.guard.home_database(request)
-            if (record := replica.databases.find(name).record).number:
+            name = request.database or self._guard.home_database(request)
+            if (record := self._databases.find(name).record).number:
                 self._change_databases(
                     context, AlterDatabase(record.name, language=request.version)
                 )
@@ -223,16 +265,30 @@ class CommandQueue:
         if request.group != FIRST_GROUP:
             raise elsewhere(FIRST_GROUP)
         if isinstance(request, (Register, SetLanguage)):
-            payload: bytes | None = engine_change(context, replica, executor.settings)
+            payload: bytes | None = engine_change(context, replica, self._settings)
         else:
-            payload = users_change(context, replica, executor.guard, self._host.new_id())
+            payload = users_change(context, replica, self._guard, self._host.new_id())
         if not payload:
             body = _UNCHANGED if payload is None else b""
-            further = replica.databases.directory.catalog.further
+            further = self._databases.directory.catalog.further
             awaited = further if further and body and may_revoke(request, replica.users) else ()
             self._answer(context, body, (group.number for group in awaited))
         else:
             self._writer.propose(payload, [done(context)])
+
+    def _restore(self, context: RequestContext) -> None:
+        query = context.request_as(Restore).statement.query
+        statement = parse_restore(query, parameters_of(context))
+        if self._writer.room.disk_refusal and statement not in _READING_STEPS:
+            raise no_room(self._writer.room.disk_refusal)
+        if isinstance(statement, StandbyStatus):
+            self._steps.status(context, statement.report, self._replica.standby)
+        elif isinstance(statement, DenialsWanted):
+            self._steps.denials(context, self._replica.users)
+        elif isinstance(statement, AccessRequest):
+            self._steps.access(context, statement, self._replica.users)
+        else:
+            self._restorer.execute(context, statement)
 
     def _answer(self, context: RequestContext, body: bytes, awaited: Iterable[int]) -> None:
         """Answer without a log entry.
@@ -241,31 +297,29 @@ class CommandQueue:
         which may not have received that change yet.
         """
         reply = context.reply(Status.DONE, self._replica.applied_index, body)
-        if self._replica.databases.directory.catalog.further and not context.request.group:
+        if self._databases.directory.catalog.further and not context.request.group:
             reply.head = awaiting(awaited)
-        self._executor.reply(context, reply)
+        self._responder.reply(context, reply)
 
     def _circumstances(self, context: RequestContext) -> Circumstances:
-        executor = self._executor
         return Circumstances(
             str(UUID(self._host.new_id())),
-            int(executor.runtime.time_of_day() * 1000),
-            executor.settings.databases_max,
-            executor.guard.identity(context.request),
+            int(self._runtime.time_of_day() * 1000),
+            self._settings.databases_max,
+            self._guard.identity(context.request),
         )
 
     def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:
-        replica = self._replica
         if context.request.group != FIRST_GROUP and SEPARATOR not in change.name:
             raise elsewhere(FIRST_GROUP)
-        decided = decide(change, replica.databases.directory, self._circumstances(context))
+        decided = decide(change, self._databases.directory, self._circumstances(context))
         if decided is None:
-            found = replica.databases.directory.named(change.name)
-            moving = replica.databases.directory.catalog.groups_moving
+            found = self._databases.directory.named(change.name)
+            moving = self._databases.directory.catalog.groups_moving
             groups = {found.group, *moving([found.number])} if found and not found.is_branch else ()
             self._answer(context, _UNCHANGED, groups)
             return
-        room, directory = self._writer.room, replica.databases.directory
+        room, directory = self._writer.room, self._databases.directory
         new = [record for record in decided.stored if directory.numbered(record.number) is None]
         # A database created in another group adds only a directory record here. That record may use
         # the reserved disk space.

@@ -26,13 +26,13 @@ import numpy as np
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.stalls import Cause
-from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.execution.isolation.key_set import KeySet
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.requests import Begin, Statement
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.own_writes import OwnWrites, Then
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.bolt.packer import Packer
 from rayft.graph.engine import Result
 from rayft.graph.errors import GraphError
@@ -162,13 +162,19 @@ class Expiry:
     """Deletes expired (TTL) entities on schedule. It belongs to the state machine's thread."""
 
     def __init__(
-        self, replica: Replica, executor: Executor, own_writes: OwnWrites, long_writes: LongWrites
+        self,
+        progress: Progress,
+        databases: Databases,
+        runtime: Runtime,
+        own_writes: OwnWrites,
+        long_writes: LongWrites,
     ) -> None:
-        self._replica = replica
-        self._executor = executor
+        self._progress = progress
+        self._databases = databases
+        self._runtime = runtime
         self._own_writes = own_writes
         self._long_writes = long_writes
-        self._clock = executor.runtime.clock
+        self._clock = runtime.clock
         self._waiting: dict[ServerDatabase, _ExpiryRun] = {}  # in round-robin order
         # The running deletion of each database: its start time and its callback.
         self.writing: dict[ServerDatabase, tuple[float, Then]] = {}
@@ -186,9 +192,9 @@ class Expiry:
 
     def sweep(self, now: float) -> None:
         """Start deleting expired entities in the databases whose TTL schedule is due."""
-        databases, time_of_day = self._replica.databases, self._executor.runtime.time_of_day()
+        databases, time_of_day = self._databases, self._runtime.time_of_day()
         ended, self._ended = self._ended, {}
-        if not self._replica.leading_term:
+        if not self._progress.leading_term:
             self._waiting.clear()
             return
         for record in databases.directory.expiring:

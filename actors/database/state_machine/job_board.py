@@ -17,8 +17,11 @@ from msgspec import structs
 from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.databases.directory import SEPARATOR, DatabaseRecord, not_found
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.jobs.ages import StampAges
 from rayft.actors.database.jobs.implied import unnamed_archive_id
 from rayft.actors.database.jobs.records import Job, Jobs, JobsChange, job_id, updated
@@ -32,7 +35,7 @@ from rayft.actors.database.state_machine.commit.entry import transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.log_archiving import LogArchiving
 from rayft.actors.database.state_machine.log_commands import JobsChanged
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.authorization.rights import Right
@@ -60,29 +63,39 @@ class JobBoard:
     """The state machine's thread calls ``observe`` and ``submit``; any thread may call the rest."""
 
     def __init__(
-        self, replica: Replica, executor: Executor, writer: Writer, archiving: LogArchiving
+        self,
+        progress: Progress,
+        databases: Databases,
+        writer: Writer,
+        archiving: LogArchiving,
+        responder: Responder,
+        guard: PrivilegeGuard,
+        runtime: Runtime,
     ) -> None:
-        self._replica = replica
-        self._executor = executor
+        self._progress = progress
+        self._databases = databases
+        self._responder = responder
+        self._guard = guard
+        self._runtime = runtime
         self._writer = writer
         self._archiving = archiving
-        self._clock = executor.runtime.clock
-        self._ages = StampAges(lambda: executor.runtime.time_of_day(), self._clock)
-        self._observed: Jobs = {}
+        self._clock = runtime.clock
+        self._ages = StampAges(lambda: runtime.time_of_day(), self._clock)
+        self._jobs: Jobs = {}
         # The minute of the monotonic clock, and how many reports each job has sent in it.
         self._minute, self._counts = 0, Counter[str]()
 
-    def observe(self) -> None:
-        """Begin to measure the ages of new stamps. Call this whenever the replica has changed."""
-        if (jobs := self._replica.jobs) is not self._observed:
-            self._observed = jobs
+    def observe(self, jobs: Jobs) -> None:
+        """Take the replica's jobs after each change, and begin to measure new stamps' ages."""
+        if jobs is not self._jobs:
+            self._jobs = jobs
             self._ages.observe(stamp for job in jobs.values() for stamp in job.stamps)
 
     # ----------------------------------------------------------------- showing
 
     def rows(self, request: Request) -> list[dict[str, Any]]:
         """Describe the jobs that a request's user may see."""
-        guard, directory, rows = self._executor.guard, self._replica.databases.directory, []
+        guard, directory, rows = self._guard, self._databases.directory, []
         is_operator = guard.may(request, _P.SHOW_SERVER)
         for job, verdict in self._verdicts():
             record = None if job.database is None else directory.numbered(job.database)
@@ -121,7 +134,7 @@ class JobBoard:
         ]
 
     def _verdicts(self) -> Iterator[tuple[Job, Verdict]]:
-        has_gap = 0 < self._archiving.lost == self._replica.archived.index
+        has_gap = self._archiving.has_gap
         for job in self._current():
             verdict = judge(job, self._ages.age)
             if has_gap and job.kind is JobKind.ARCHIVE:
@@ -130,21 +143,21 @@ class JobBoard:
 
     def _current(self) -> list[Job]:
         """The jobs that have not lapsed, and whose databases exist."""
-        directory = self._replica.databases.directory
+        directory = self._databases.directory
         return [
             job
-            for job in self._replica.jobs.values()
+            for job in self._jobs.values()
             if (job.database is None or directory.numbered(job.database) is not None)
             and not has_lapsed(job, self._ages.age)
         ]
 
     def _manages(self, request: Request, job: Job) -> bool:
-        guard = self._executor.guard
+        guard = self._guard
         return guard.administers(request) or "" != job.owner == guard.identity(request)
 
     def _sees_texts(self, request: Request, job: Job, record: DatabaseRecord | None) -> bool:
         """Whether an operator may read a job's texts. Those of a follower may quote its data."""
-        guard = self._executor.guard
+        guard = self._guard
         if job.kind is not JobKind.POSTGRESQL:
             return True
         if record is None or not guard.may(request, _P.ACCESS, record):
@@ -156,12 +169,14 @@ class JobBoard:
 
     def submit(self, context: RequestContext) -> None:
         """Execute ``ReportJob`` or ``ForgetJob``. The reply lists the ids of forgotten jobs."""
-        replica, executor, request = self._replica, self._executor, context.request
-        if not replica.leads_in(request.term):
-            executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
+        request = context.request
+        if not self._progress.leads_in(request.term):
+            self._responder.reply(
+                context, context.reply(Status.NOT_LEADER, self._progress.soft_state.term)
+            )
             return
         if not self._writer.has_room():
-            executor.reply(context, context.reply(Status.OVERLOADED))
+            self._responder.reply(context, context.reply(Status.OVERLOADED))
             return
         try:
             if isinstance(request, ForgetJob):
@@ -169,11 +184,11 @@ class JobBoard:
             else:
                 change = self._report(context.request_as(ReportJob))
         except Exception as error:
-            executor.fail(context, error)
+            self._responder.fail(context, error)
             return
         reply = partial(context.reply, Status.DONE, body=_PACKER.pack(list(change.dropped)))
         if change == JobsChange():
-            executor.reply(context, reply(replica.applied_index))
+            self._responder.reply(context, reply(self._progress.applied_index))
         else:
             payload = log_commands.encode(JobsChanged(change, transaction_id(context)))
             self._writer.propose(payload, [(context, reply)])
@@ -183,8 +198,8 @@ class JobBoard:
         return JobsChange(dropped=tuple(job.id for job in named if self._manages(request, job)))
 
     def _report(self, request: ReportJob) -> JobsChange:
-        report, guard = decode_report(request.report), self._executor.guard
-        record, group = self._authorize(request, report), self._replica.databases.directory.group
+        report, guard = decode_report(request.report), self._guard
+        record, group = self._authorize(request, report), self._databases.directory.group
         identity = (
             report.kind,
             report.name,
@@ -193,7 +208,7 @@ class JobBoard:
         )
         id = job_id(*identity, group)
         current = {job.id: job for job in self._current()}
-        dropped = self._replica.jobs.keys() - current.keys() - {id}
+        dropped = self._jobs.keys() - current.keys() - {id}
         if (job := current.get(id)) is None:
             if report.only_if_known:
                 return JobsChange()
@@ -206,12 +221,12 @@ class JobBoard:
             raise no_room(refusal)
         if report.kind is JobKind.ARCHIVE:
             dropped |= {unnamed_archive_id(group)} & current.keys()
-        now_ms = int(self._executor.runtime.time_of_day() * 1000)
+        now_ms = int(self._runtime.time_of_day() * 1000)
         return JobsChange((updated(job, report, now_ms, self._ages.age),), tuple(sorted(dropped)))
 
     def _authorize(self, request: ReportJob, report: JobReport) -> DatabaseRecord | None:
         """Check that the user may do what the job does, and return its one database, if any."""
-        guard, directory = self._executor.guard, self._replica.databases.directory
+        guard, directory = self._guard, self._databases.directory
         if report.kind is JobKind.ARCHIVE:
             guard.require(request, _P.ALL_DBMS)
             guard.require_everywhere(request, _P.BACKUP)
@@ -232,7 +247,7 @@ class JobBoard:
 
     def _make_room(self, request: Request, jobs: Sequence[Job]) -> set[str]:
         """Check the limits for a new job, and return the ids of the jobs that give way to it."""
-        guard = self._executor.guard
+        guard = self._guard
         own = [job for job in jobs if job.owner == guard.identity(request)]
         if guard.administers(request):
             if len(jobs) < JOBS_MAX:

@@ -9,15 +9,18 @@ entries, so they show up to when an archive is complete, even if nobody writes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import Protocol
 
-from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.context import RequestContext, parameters_of
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.execution.wall_clock import WallClock
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.committed_entries import EntriesAsked, EntriesFound
-from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import (
     DigestAsked,
     JobsChanged,
@@ -25,7 +28,7 @@ from rayft.actors.database.state_machine.log_commands import (
     StateCopied,
     UsersChanged,
 )
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.actors.database.storage.log_file import encode_entries
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.bolt import status as codes
@@ -53,15 +56,42 @@ _NOWHERE = 1 << 62
 _PACKER = Packer()
 
 
-class LogArchiving:
-    """Answers BackupLog requests. It belongs to the state machine's thread."""
+class ArchivedLog(Progress, Protocol):
+    """The further fields of a ``Replica`` that an archive needs."""
 
-    def __init__(self, replica: Replica, executor: Executor, writer: Writer, host: Host) -> None:
-        self._replica = replica
-        self._executor = executor
-        self._runtime = executor.runtime
+    @property
+    def cluster_id(self) -> str: ...
+
+    @property
+    def whole_index(self) -> int: ...
+
+    @property
+    def archived(self) -> LogArchived: ...
+
+
+class LogArchiving:
+    """Answers BackupLog requests. It belongs to the state machine's thread.
+
+    ``post`` asks the server loop for log entries.
+    """
+
+    def __init__(
+        self,
+        log: ArchivedLog,
+        writer: Writer,
+        responder: Responder,
+        guard: PrivilegeGuard,
+        runtime: Runtime,
+        wall_clock: WallClock,
+        post: Callable[[EntriesAsked], None],
+    ) -> None:
+        self._log = log
+        self._responder = responder
+        self._guard = guard
+        self._runtime = runtime
+        self._wall_clock = wall_clock
+        self._post = post
         self._writer = writer
-        self._host = host
         # The lowest position that archivers have reported since the last ``LogArchived`` entry.
         self._pending: LogArchived | None = None
         self._proposed_at = -NOTE_SECONDS
@@ -72,37 +102,38 @@ class LogArchiving:
 
     def submit(self, context: RequestContext) -> None:
         """Answer BACKUP LOG with the cluster's id, the log's start and committed entries."""
-        replica, executor = self._replica, self._executor
-        if not replica.leads_in(context.request.term):
-            executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
+        if not self._log.leads_in(context.request.term):
+            self._responder.reply(
+                context, context.reply(Status.NOT_LEADER, self._log.soft_state.term)
+            )
             return
         try:
-            context.parameters = executor.parameters(context)
+            context.parameters = parameters_of(context)
             with_users = context.parameters.get("users") is True
             for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE) if with_users else ():
-                executor.guard.require(context.request, action)
+                self._guard.require(context.request, action)
             after = _number(context, "after", -1)
             index, time_ms = (_number(context, name) for name in ("archived", "archived_ms"))
         except (GraphError, BoltError) as error:
-            executor.fail(context, error)
+            self._responder.fail(context, error)
             return
         # An archive that is ahead of this log belongs to another cluster. The answer tells it so.
-        if 0 < index <= replica.applied_index:
+        if 0 < index <= self._log.applied_index:
             self._note(LogArchived(index, time_ms))
             self._reported_index = index
             # A negative index means that the archiver wants no more entries.
             seconds = SILENT_SECONDS if after >= 0 else 0.0
-            self._heard = replica.leading_term, self._runtime.clock() + seconds
-        cluster_id, whole_index = replica.cluster_id, replica.whole_index
+            self._heard = self._log.leading_term, self._runtime.clock() + seconds
+        cluster_id, whole_index = self._log.cluster_id, self._log.whole_index
 
         def answer(found: EntriesFound) -> None:
             entries = _blanked(found, _OF_JOBS if with_users else _OF_JOBS + _OF_USERS)
             packed = None if found.entries is None else encode_entries(entries)
             row = [cluster_id, min(found.begin, whole_index), packed]
             body = _PACKER.pack([["cluster", "begin", "entries"], [row]])
-            executor.reply(context, context.reply(body=body))
+            self._responder.reply(context, context.reply(body=body))
 
-        self._host.post(
+        self._post(
             EntriesAsked(
                 _NOWHERE if after < 0 else after,
                 PIECE_BYTES,
@@ -122,8 +153,8 @@ class LogArchiving:
     @property
     def awaited_index(self) -> int:
         """The index of the last archived entry; 0 if there is no archive or it seems abandoned."""
-        archived, limit_ms = self._replica.archived, 1000 * GIVEN_UP_SECONDS
-        behind_ms = self._executor.wall_clock.earliest_ms(limit_ms) - archived.time_ms
+        archived, limit_ms = self._log.archived, 1000 * GIVEN_UP_SECONDS
+        behind_ms = self._wall_clock.earliest_ms(limit_ms) - archived.time_ms
         return archived.index if behind_ms < limit_ms else 0
 
     @property
@@ -132,12 +163,17 @@ class LogArchiving:
         return self.awaited_index and max(self.awaited_index, self._reported_index)
 
     @property
+    def has_gap(self) -> bool:
+        """Whether the entries that the archive needs next were dropped."""
+        return 0 < self.lost == self._log.archived.index
+
+    @property
     def has_stopped(self) -> bool:
         """Whether no archive seems to fetch the log at present."""
         term, until = self._heard
-        if term == self._replica.leading_term:
+        if term == self._log.leading_term:
             return self._runtime.clock() >= until
-        return self._runtime.time_of_day() - self._replica.archived.time_ms / 1000 > STOPPED_SECONDS
+        return self._runtime.time_of_day() - self._log.archived.time_ms / 1000 > STOPPED_SECONDS
 
 
 def _blanked(found: EntriesFound, classes: tuple[type, ...]) -> Iterator[Entry]:

@@ -17,14 +17,14 @@ from msgspec.structs import replace
 
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, terminated
+from rayft.actors.database.execution.open_transactions import OpenTransactions
+from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin
-from rayft.actors.database.state_machine.commit.writer import Writer
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.bolt import status as codes
-from rayft.graph.engine import Result
+from rayft.graph.engine import Prepared, Result
 from rayft.graph.errors import GraphError
 
 __all__ = ["OwnWrites", "Then"]
@@ -35,12 +35,26 @@ Then = Callable[[Result | GraphError | None], None]
 
 
 class OwnWrites:
-    """Starts the leader's own writes. It belongs to the state machine's thread."""
+    """Starts the leader's own writes. It belongs to the state machine's thread.
 
-    def __init__(self, replica: Replica, executor: Executor, writer: Writer) -> None:
-        self._replica = replica
-        self._executor = executor
-        self._writer = writer
+    ``prepare`` parses a request's statement, and ``submit`` puts the request into the write queue.
+    """
+
+    def __init__(
+        self,
+        progress: Progress,
+        transactions: OpenTransactions,
+        prepare: Callable[[RequestContext], Prepared],
+        submit: Callable[[RequestContext], None],
+        settings: QuerySettings,
+        clock: Callable[[], float],
+    ) -> None:
+        self._progress = progress
+        self._transactions = transactions
+        self._prepare = prepare
+        self._submit = submit
+        self._settings = settings
+        self._clock = clock
         self._ids = count(1)
         self._running: dict[RequestContext, Then] = {}
 
@@ -59,30 +73,30 @@ class OwnWrites:
         progress. With a ``trigger``, the write executes that trigger's queued runs in place of the
         statement.
         """
-        executor, identity = self._executor, next(self._ids)
+        identity = next(self._ids)
         # Nobody will ask for its outcome, so the replicated state may forget its id at once.
         request = replace(request, id=identity, acknowledged=identity + 1)
-        request.term, request.autocommit = self._replica.leading_term, True
-        now = database.used_at = executor.runtime.clock()
-        deadline = now + executor.settings.seconds(request.timeout_ms)
+        request.term, request.autocommit = self._progress.leading_term, True
+        now = database.used_at = self._clock()
+        deadline = now + self._settings.seconds(request.timeout_ms)
         context = RequestContext(
             OWN_GATEWAY, request, database, now, deadline, request.statement, on_reply=self._end
         )
         self._running[context] = then
         try:
-            executor.transactions.open(context)
-            executor.prepare(context)
+            self._transactions.open(context)
+            self._prepare(context)
         except Exception as error:
             self._end(context, failure(request, error))
             return
         context.parameters, context.trigger = dict(parameters), trigger
-        self._writer.submit([context], admitted=True)
+        self._submit(context)
 
     def terminate(self, then: Then) -> None:
         """Make the write that was started with ``then`` fail, unless it has been executed."""
         for context, its_then in self._running.items():
             if its_then is then and context.transaction is not None:
-                self._executor.transactions.abort(context.transaction, terminated)
+                self._transactions.abort(context.transaction, terminated)
 
     def lose(self) -> None:
         """End the writes that are left unanswered, since this server no longer leads."""
@@ -91,7 +105,7 @@ class OwnWrites:
 
     def _end(self, context: RequestContext, reply: Reply) -> None:
         if context.transaction is not None:
-            self._executor.transactions.close(context.transaction)
+            self._transactions.close(context.transaction)
         if (then := self._running.pop(context, None)) is None:
             return
         if reply.status is Status.FAILED and reply.head.decode() != codes.LEADER_SWITCH:

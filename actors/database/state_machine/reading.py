@@ -55,6 +55,7 @@ class PendingReads:
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
         self._executor = executor
+        self._responder = executor.responder
         self._host = host
         self._clock = executor.runtime.clock
         self._started = self._clock()
@@ -272,14 +273,14 @@ class PendingReads:
         views: dict[ServerDatabase, View] = {}
         for context in ready:
             if (refusal := executor.rebind(context)) is not None:
-                executor.reply(context, refusal)
+                self._responder.reply(context, refusal)
                 continue
             database = context.database
             try:
                 if database not in views:
                     views[database] = replica.committed_view(database)
             except CorruptionError as error:  # a damaged graph must not block other databases
-                executor.fail(context, error)
+                self._responder.fail(context, error)
                 continue
             _hand_out(context, views[database])
 
@@ -301,7 +302,7 @@ class PendingReads:
                 "again.",
                 code="Neo.TransientError.Transaction.BookmarkTimeout",
             )
-            self._executor.fail(context, error)
+            self._responder.fail(context, error)
 
     def _refuse_stale(self, pairs: list[tuple[int, RequestContext]]) -> None:
         """Refuse waiting requests as stale, so that their gateways ask another server."""
@@ -311,7 +312,7 @@ class PendingReads:
 
     def _refuse(self, contexts: Sequence[RequestContext], *, stale: bool = False) -> None:
         term = self._replica.soft_state.term
-        self._executor.reply_all(
+        self._responder.reply_all(
             [(c, Reply(c.request.id, Status.NOT_LEADER, term, stale=stale)) for c in contexts]
         )
 

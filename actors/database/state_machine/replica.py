@@ -142,8 +142,6 @@ class Replica:
         self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
         self.pending: deque[Speculation] = deque()
         self.version = 0  # the version of the newest speculation
-        self.exchange_count = 0  # counts the graphs replaced wholesale, as by a restore or a reset
-        self.restated_count = 0  # counts the applied ``ZonesRestated`` commands
         # A checkpoint should include this entry. A replay of the log before it would retain past
         # states by whatever rules for time zones are installed then.
         self.migrated_past_index = 0
@@ -461,7 +459,7 @@ class Replica:
         self._stamp(before, index)
 
     def _migrate_zones(self, command: ZonesRestated | ZonesMigrated, *, ours: bool) -> None:
-        self.restated_count += isinstance(command, ZonesRestated)
+        self.databases.restated_count += isinstance(command, ZonesRestated)
         numbers = [command.graph] if isinstance(command, ZonesRestated) else command.graphs
         for database in filter(None, map(self.databases.get, numbers)):
             number = database.record.number
@@ -794,7 +792,7 @@ class Replica:
         """
         self.take_lead(database)
         assert database.ids is not None
-        self.exchange_count += 1
+        self.databases.exchange_count += 1
         database.head = _adopted(root, database)
         database.exchanged_version = database.version + 1
         database.conflicts.forget(database.exchanged_version)

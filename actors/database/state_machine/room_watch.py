@@ -28,7 +28,7 @@ from math import inf
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.base.server_notes import NoteKind, ServerNote
-from rayft.actors.database.execution.database import ServerDatabase
+from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.memory_pool import (
     LARGE_WRITES_PART,
@@ -39,7 +39,7 @@ from rayft.actors.database.execution.memory_pool import (
 from rayft.actors.database.rpc.peer_messages import DiskRoom, MemoryRoom
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.actors.database.statements.refused_writes import ADDING, ALL, LARGE
 from rayft.graph.errors import ErrorText
 from rayft.graph.storage.base.copies import COPIES
@@ -128,9 +128,15 @@ class RoomWatch:
     """
 
     def __init__(
-        self, replica: Replica, host: Host, pool: MemoryPool, clock: Callable[[], float]
+        self,
+        progress: Progress,
+        databases: Databases,
+        host: Host,
+        pool: MemoryPool,
+        clock: Callable[[], float],
     ) -> None:
-        self._replica = replica
+        self._progress = progress
+        self._databases = databases
         self._host = host
         self._pool = pool
         self._clock = clock
@@ -163,7 +169,7 @@ class RoomWatch:
         elif was_full and not own.disk_full:
             log.info("the disk has room again", free_bytes=own.disk_free)
         self._log_memory(now)
-        leads = bool(self._replica.leading_term)
+        leads = bool(self._progress.leading_term)
         self.disk_refusal = self._disk_refusal() if leads else None
         is_full = leads and any(room.memory_full for _, room in self._voters())
         self._pool.refusing = is_full or bool(self.disk_refusal)
@@ -216,7 +222,7 @@ class RoomWatch:
         if self.disk_refusal:
             return ALL
         now = self._clock()
-        rooms = [room for _, room in self._voters()] if self._replica.leading_term else []
+        rooms = [room for _, room in self._voters()] if self._progress.leading_term else []
         if any(room.refuses_small_writes for room in rooms):
             return ADDING
         return LARGE if any(room.memory_trouble(now) for room in rooms) else ""
@@ -280,9 +286,10 @@ class RoomWatch:
     def _count(self, size_bytes: int, encoded_bytes: int = 0) -> None:
         """Charge an accepted write's bytes against the free memory of all voters."""
         if size_bytes > SMALL_GROWTH_BYTES:
-            replica = self._replica
-            entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
-            self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
+            entries = len(self._progress.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
+            self._admitted.append(
+                (self._progress.applied_index + entries, size_bytes, self._clock())
+            )
         elif self._pool.refusing:
             for _, room in self._voters():
                 if room.memory_full:
@@ -309,12 +316,12 @@ class RoomWatch:
 
     def _graphs_bytes(self) -> int:
         """Estimate the bytes of the open graphs, including deleted entities' space and caches."""
-        roots = [database.recent_root() for database in list(self._replica.databases.open)]
+        roots = [database.recent_root() for database in list(self._databases.open)]
         size = sum([max(data_bytes(root), structure_bytes(root)) for root in roots])
         return size + COPIES.size_bytes + DECODED.size_bytes
 
     def _disk_refusal(self) -> ErrorText | None:
-        voters, directory = self._host.voters(), self._replica.databases.directory
+        voters, directory = self._host.voters(), self._databases.directory
         group = f" of group {directory.group}" if directory.catalog.further else ""
         if self._own.disk_full:
             leader = f"server {self._host.server_id}{group}, which leads,"

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
+from typing import Protocol
 
 from msgspec import json
 
 from rayft.actors.base.addresses import ServerLocation
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.groups.changes import (
     GiveUpGroup,
     GroupChange,
@@ -23,7 +25,6 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.state_machine.commit.entry import transaction_id
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import Command, DatabasesChanged, StateCopied
-from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.raft.membership import Membership
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
@@ -34,32 +35,43 @@ __all__ = ["GroupSharing"]
 _STATES_KEPT = 8
 
 
+class GroupState(Protocol):
+    """The fields of a ``Replica`` that concern its group."""
+
+    @property
+    def shared(self) -> SharedState: ...
+
+    @property
+    def membership(self) -> bytes: ...
+
+
 class GroupSharing:
     """Executes requests about groups, in the state machine's thread except for ``status``."""
 
-    def __init__(self, replica: Replica, host: Host) -> None:
-        self._replica = replica
+    def __init__(self, state: GroupState, databases: Databases, host: Host) -> None:
+        self._state = state
+        self._databases = databases
         self._host = host
         # The shared states sent to other groups, by version, the oldest first.
         self._copied: dict[int, SharedState] = {}
         self.refusal = ""  # if set, the reason why no group can be added
 
     def status(self, *, with_counts: bool) -> GroupStatus:
-        directory = self._replica.databases.directory
+        directory = self._databases.directory
         records = directory if with_counts else ()
         counts = Counter(record.group for record in records if not record.is_branch)
         return GroupStatus(directory.catalog, self._members(), dict(counts))
 
     def _members(self) -> GroupMembers:
-        if not self._replica.membership:  # no log entry lists the initial members
+        if not self._state.membership:  # no log entry lists the initial members
             return GroupMembers(dict.fromkeys(self._host.voters(), ""))
-        found = Membership.decode(self._replica.membership)
+        found = Membership.decode(self._state.membership)
         addresses = {one.server_id: ServerLocation.of(one.address).address for one in found.members}
         return GroupMembers(addresses, found.witnesses, found.last_used_id)
 
     def copy_for(self, request: requests.ReadCopy) -> SharedStateDelta:
         """The changes to the shared state that another group lacks. Raises ``GraphError``."""
-        state, known = self._replica.shared, self._copied.get(request.since)
+        state, known = self._state.shared, self._copied.get(request.since)
         self._copied[state.directory.catalog.version] = state
         if len(self._copied) > _STATES_KEPT:
             del self._copied[next(iter(self._copied))]
@@ -67,17 +79,17 @@ class GroupSharing:
 
     def decide(self, context: RequestContext) -> Command | None:
         """Build the log command for ChangeGroups or TakeCopy; None if it would change nothing."""
-        replica, request = self._replica, context.request
+        request = context.request
         if self.refusal:
             raise GraphError(self.refusal, code=codes.UNSUPPORTED_COMMAND)
         if isinstance(request, requests.TakeCopy):
-            copy = fitted(SharedStateDelta.decode(request.copy), replica.shared)
+            copy = fitted(SharedStateDelta.decode(request.copy), self._state.shared)
             return None if copy is None else StateCopied(copy, transaction_id(context))
         change = json.decode(
             context.request_as(requests.ChangeGroups).change,
             type=GroupChange | GiveUpGroup | MoveChange,
         )
-        directory = replica.databases.directory
+        directory = self._databases.directory
         if isinstance(change, GiveUpGroup):
             return DatabasesChanged(decide_giving_up(change, directory), transaction_id(context))
         if isinstance(change, MoveChange):

@@ -93,21 +93,44 @@ class StateMachine:
         self, replica: Replica, executor: Executor, host: Host, watch: DigestWatch | None = None
     ) -> None:
         runtime = executor.runtime
+        settings = executor.settings
+        guard = executor.guard
         self.replica = replica
         self.executor = executor
         self.host = host
+        self._databases = databases = replica.databases
+        self._responder = responder = executor.responder
+        self._transactions = executor.transactions
+        self._memory = executor.memory
+        self._turns = executor.refresher.turns
         self._clock = runtime.clock
         self.reading = PendingReads(replica, executor, host)
         self.kept_views = KeptViews(lambda: replica, self._clock)
-        self.writer = Writer(replica, executor, host)
-        self.own_writes = OwnWrites(replica, executor, self.writer)
-        self.expiry = Expiry(replica, executor, self.own_writes, self.writer.long_writes)
-        self._trigger_users = self.writer.firer.users
-        self._backlogs = TriggerBacklogs(replica, executor, self.own_writes, self._trigger_users)
-        self._restorer = Restorer(replica, executor, self.writer, host)
-        self.commands = CommandQueue(replica, executor, self.writer, self._restorer, host)
-        self.archiving = LogArchiving(replica, executor, self.writer, host)
-        self.jobs = JobBoard(replica, executor, self.writer, self.archiving)
+        self.writer = writer = Writer(replica, executor, host)
+        self.own_writes = OwnWrites(
+            replica, self._transactions, executor.prepare, writer.resubmit, settings, self._clock
+        )
+        self.expiry = Expiry(replica, databases, runtime, self.own_writes, writer.long_writes)
+        self._trigger_users = writer.firer.users
+        self._backlogs = TriggerBacklogs(
+            replica, databases, self.own_writes, self._trigger_users, self._clock
+        )
+        self._restorer = Restorer(
+            replica,
+            databases,
+            replica.restore_parts,
+            writer,
+            responder,
+            self._memory,
+            runtime,
+            settings,
+            host,
+        )
+        self.commands = CommandQueue(replica, executor, writer, self._restorer, host)
+        self.archiving = LogArchiving(
+            replica, writer, responder, guard, runtime, executor.wall_clock, host.post
+        )
+        self.jobs = JobBoard(replica, databases, writer, self.archiving, responder, guard, runtime)
         self.room = self.writer.room
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
         # The time and the notes of each server's last report.
@@ -134,7 +157,7 @@ class StateMachine:
 
     def stuck(self) -> list[str]:
         """Describe this server's findings, and a leader's stuck background work. Thread-safe."""
-        databases, found, now = self.replica.databases, [], self._clock()
+        databases, found, now = self._databases, [], self._clock()
         for database in list(databases.open) if self.replica.leading_term else ():
             if database.is_open and database.is_available and database.record.number >= 0:
                 state = database.state(database.recent_root())
@@ -209,7 +232,7 @@ class StateMachine:
             staged = self.replica.staged.size
             is_end = staged and log_commands.is_staged_transactions(entry.data)
             size = len(entry.data) + (staged if is_end else 0)
-            self.executor.memory.log_bytes += size
+            self._memory.log_bytes += size
             self.watch.applying(size)
             speculation = self._apply_one(entry, first)
             if speculation is not None:
@@ -223,7 +246,7 @@ class StateMachine:
         # Publish the new view before replying: a reply releases locks, whose next holders must see
         # this commit.
         self.reading.serve()
-        self.executor.reply_all(replies)
+        self._responder.reply_all(replies)
         self._note_cluster()
 
     def _apply_one(self, entry: Entry, first: int) -> Speculation | None:
@@ -241,10 +264,10 @@ class StateMachine:
         is_comparable = self.replica.format >= min(formats.ZONE_OFFSETS, self.replica.newest_format)
         check = self.replica.check if is_comparable else None
         if isinstance(check, DigestAsked):
-            databases = filter(None, map(self.replica.databases.get, check.databases))
+            databases = filter(None, map(self._databases.get, check.databases))
             self.watch.asked(entry.index, *(d.committed() or Root.empty() for d in databases))
             for number in check.databases:
-                self.replica.databases.compared(number)
+                self._databases.compared(number)
         elif check is not None:
             self.watch.agreed(check, entry.index)
             self._look_for_divergence()
@@ -260,7 +283,7 @@ class StateMachine:
     def _update_executor(self) -> None:
         """Pass on the replica's current functions, directory, users and jobs."""
         replica = self.replica
-        self.jobs.observe()
+        self.jobs.observe(replica.jobs)
         if self._functions != replica.functions:
             self._functions = replica.functions
             self.executor.set_functions(replica.databases, replica.functions)
@@ -333,10 +356,10 @@ class StateMachine:
             self.commands.turn()
         if self.expiry.writing:
             self.expiry.turn()
-        if self.replica.databases.backlogged and self.starts_own_writes:
+        if self._databases.backlogged and self.starts_own_writes:
             self._backlogs.turn()
-        delay, turns = self.writer.turn(), self.executor.refresher.turns
-        is_migrating = self.replica.databases.unmigrated and self.starts_own_writes
+        delay, turns = self.writer.turn(), self._turns
+        is_migrating = self._databases.unmigrated and self.starts_own_writes
         if is_migrating and self.commands.migrate_graphs():
             delay = min(delay or inf, _MIGRATION_PAUSE_SECONDS)
         if turns.queues and (seconds := turns.advance(self._clock())):
@@ -357,14 +380,14 @@ class StateMachine:
         self.writer.firer.sweep(now)
         self._compare_digests()
         self._look_at_room()
-        self.executor.transactions.sweep(now)
+        self._transactions.sweep(now)
         self.executor.sweep(now, self.writer.waits_since)
         self.executor.renew_views(self._newest_view)
-        oldest = self.executor.transactions.oldest_write_versions()
+        oldest = self._transactions.oldest_write_versions()
         for database in oldest:
             database.locks.sweep(now)
-        databases = self.replica.databases
-        self.kept_views.sweep(oldest, has_room=self.executor.memory.can_spare(0))
+        databases = self._databases
+        self.kept_views.sweep(oldest, has_room=self._memory.can_spare(0))
         databases.forget_conflicts(oldest)
         self.close_idle(now)
 
@@ -385,9 +408,9 @@ class StateMachine:
 
     def close_idle(self, now: float, *, all_branches: bool = False) -> None:
         """Close the graphs of idle databases; with ``all_branches``, of any branch not in use."""
-        databases = self.replica.databases
+        databases = self._databases
         if databases.branched or len(databases.open) > limits.OPEN_DATABASES_MIN:
-            in_use = {transaction.database for transaction in self.executor.transactions.all()}
+            in_use = {transaction.database for transaction in self._transactions.all()}
             seconds = -inf if all_branches else limits.DATABASE_IDLE_SECONDS
             databases.close_branches(now, in_use, seconds)
             databases.close_idle(now, in_use)
@@ -408,7 +431,7 @@ class StateMachine:
             self.reading.on_leader_index(note)
         elif isinstance(note, EmptyEntryWanted):
             self.writer.extend_log(note.index)
-        elif isinstance(note, ViewsWanted) and self.executor.memory.can_spare(0):
+        elif isinstance(note, ViewsWanted) and self._memory.can_spare(0):
             self.kept_views.want(note.views)
 
     def want_views(self, wanted: ViewsWanted) -> None:
@@ -452,8 +475,8 @@ class StateMachine:
             if (verdict := self.watch.verdict(voters)) is not None:
                 self.writer.propose(encode(DigestAgreed(verdict.index, verdict.digest)))
             elif may_ask and self.watch.due(self.replica.applied_index):
-                numbers = self.replica.databases.to_compare(limits.DIGEST_DATABASES_MAX)
-                if numbers or not self.replica.databases.unmigrated:
+                numbers = self._databases.to_compare(limits.DIGEST_DATABASES_MAX)
+                if numbers or not self._databases.unmigrated:
                     self.writer.propose(encode(DigestAsked(tuple(numbers))))
 
     def _look_for_divergence(self) -> None:

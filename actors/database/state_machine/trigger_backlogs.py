@@ -7,16 +7,16 @@ leader would need: the backlogs are in the graph.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from rayft.actors.base import limits
 from rayft.actors.database.databases.stalls import Cause
-from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.rpc.requests import Begin, Statement
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.actors.database.state_machine.own_writes import OwnWrites
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.graph.cypher.syntax.literals import literal
 from rayft.graph.engine import Result
 from rayft.graph.errors import CorruptionError, GraphError
@@ -28,11 +28,17 @@ class TriggerBacklogs:
     """Starts the writes that execute queued trigger runs, in the state machine's thread."""
 
     def __init__(
-        self, replica: Replica, executor: Executor, own_writes: OwnWrites, users: TriggerUsers
+        self,
+        progress: Progress,
+        databases: Databases,
+        own_writes: OwnWrites,
+        users: TriggerUsers,
+        clock: Callable[[], float],
     ) -> None:
+        self._progress = progress
+        self._databases = databases
+        self._clock = clock
         self._users = users
-        self._replica = replica
-        self._clock = executor.runtime.clock
         self._own_writes = own_writes
         self._running: set[tuple[ServerDatabase, str]] = set()
         # The time of the next retry for each trigger that has failed.
@@ -40,8 +46,8 @@ class TriggerBacklogs:
 
     def turn(self) -> None:
         """Start a write for each trigger with committed, queued runs and no write in progress."""
-        backlogged = self._replica.databases.backlogged
-        if not (backlogged and self._replica.leading_term):
+        backlogged = self._databases.backlogged
+        if not (backlogged and self._progress.leading_term):
             return
         now = self._clock()
         self._resting = {key: until for key, until in self._resting.items() if until > now}
@@ -54,7 +60,7 @@ class TriggerBacklogs:
             root = database.view()
         except CorruptionError:  # another component repairs or suspends the database
             return
-        self._replica.databases.note_backlog(database, root)
+        self._databases.note_backlog(database, root)
         for name, trigger in () if root.changes.following else root.triggers.by_name.items():
             key = database, name
             if not trigger.backlog or key in self._running or key in self._resting:

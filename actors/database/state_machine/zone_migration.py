@@ -9,15 +9,14 @@ captured changes are read from then on. A new leader begins the unfinished graph
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 
 from rayft.actors.base.logs import log
-from rayft.actors.database.execution.database import ServerDatabase
+from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.past.journal import journal_in
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.log_commands import ZonesMigrated, ZonesRestated, encode
-from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.roots import opened
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
@@ -37,10 +36,16 @@ _RETRY_SECONDS = 600.0
 
 
 class ZoneMigration:
-    """Migrates graphs in short steps, during one term of a leader."""
+    """Migrates graphs in short steps, during one term of a leader.
 
-    def __init__(self, replica: Replica, writer: Writer) -> None:
-        self._replica = replica
+    ``take_lead`` prepares a database for a leader's writes.
+    """
+
+    def __init__(
+        self, databases: Databases, writer: Writer, take_lead: Callable[[ServerDatabase], None]
+    ) -> None:
+        self._databases = databases
+        self._take_lead = take_lead
         self._writer = writer
         self._database: ServerDatabase | None = None  # the graph whose ``_steps`` are under way
         self._steps: Iterator[bool] = iter(())
@@ -50,7 +55,7 @@ class ZoneMigration:
 
     def stuck(self) -> list[str]:
         """Describe the migrations that cannot go on. Any thread may call this."""
-        waiting = self._replica.databases.unmigrated
+        waiting = self._databases.unmigrated
         return [text for number, text in list(self._troubles.items()) if number in waiting]
 
     def step(self, now: float) -> bool:
@@ -81,7 +86,7 @@ class ZoneMigration:
 
     def _is_ready(self, database: ServerDatabase, now: float) -> bool:
         number = database.record.number
-        owner = self._replica.databases.get(max(number, ~number))
+        owner = self._databases.get(max(number, ~number))
         if owner is None or database.dropped or owner.is_frozen or database.is_suspended:
             return False
         return self._retry_at.get(number, now) <= now
@@ -91,7 +96,7 @@ class ZoneMigration:
         self._troubles[database.record.number] = f"{text}: {reason}"
 
     def _begin(self, now: float) -> bool:
-        databases = self._replica.databases
+        databases = self._databases
         waiting = filter(None, map(databases.get, databases.unmigrated))
         plain = []
         for database in islice((d for d in waiting if self._is_ready(d, now)), _GRAPHS_AT_ONCE):
@@ -121,9 +126,9 @@ class ZoneMigration:
                 write_set = step.write_set
                 if unknown := step.unknown_zones:
                     raise GraphError(f"the leader lacks the zone {min(unknown)} (upgrade pytz)")
-                applied_count = self._replica.restated_count
+                applied_count = self._databases.restated_count
                 yield not write_set.steps or self._propose(database, write_set)
-                if not write_set.steps or self._replica.restated_count > applied_count:
+                if not write_set.steps or self._databases.restated_count > applied_count:
                     start = step.next_id
         names: set[str] = set()
         for data in self._history(database):
@@ -158,16 +163,16 @@ class ZoneMigration:
         return True
 
     def _set_head(self, database: ServerDatabase, root: Root) -> None:
-        self._replica.take_lead(database)
+        self._take_lead(database)
         database.head = root
         # No earlier fork, of a transaction or of a merge, may become the head any more.
         database.missed = None
-        self._replica.exchange_count += 1
+        self._databases.exchange_count += 1
 
     def _history(self, database: ServerDatabase) -> Iterator[bytes | memoryview]:
         """Yield the encoded values of a graph's captured changes and of its past, in pieces."""
         yield from _pieces(database.head.changes)
-        if (past := self._replica.pasts.get(database.record.number)) is None:
+        if (past := self._databases.pasts.get(database.record.number)) is None:
             return
         seen: set[bytes] = set()
         for period in past.periods:

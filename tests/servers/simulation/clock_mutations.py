@@ -19,9 +19,9 @@ def past_expires_by_wall_clock(patch: Patch) -> None:
     sweep = PastCommands.sweep
 
     def sweep_(self: PastCommands, *, may_propose: bool) -> None:
-        now_ms = int(self._executor.runtime.time_of_day() * 1000)
-        for past in self._replica.pasts.in_turn(8):
-            past.end_period(self._replica.databases.get(past.number).view())
+        now_ms = int(self._runtime.time_of_day() * 1000)
+        for past in self._pasts.in_turn(8):
+            past.end_period(self._databases.get(past.number).view())
             for period in past.periods:
                 period.age_ms = now_ms - period.start.time_ms
         sweep(self, may_propose=may_propose)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from collections import deque
+from dataclasses import fields
 from typing import Any
 
 from actor_fakes import MemoryDisk
@@ -68,6 +69,7 @@ class OneMachine:
             runtime,
             lambda _, batch: self.replies.extend(batch),
             self._run_short,
+            QuerySettings(),
             new_engine=new_engine,
             after_pending=lambda task: self.submit(lambda: self.machine.writer.defer(task)),
             admit=lambda size: self.machine.room.check_growth(size),
@@ -80,7 +82,10 @@ class OneMachine:
         self.dispatcher = Dispatcher(self.machine, lambda request: Reply(request.id, Status.DONE))
 
     def configure(self, **settings: Any) -> None:
-        self.executor.settings = self.executor.binder.settings = QuerySettings(**settings)
+        """Change this machine's own settings in place, because many components hold them."""
+        wanted = QuerySettings(**settings)
+        for field in fields(wanted):
+            object.__setattr__(self.executor.settings, field.name, getattr(wanted, field.name))
         self.executor.binder.set_functions(self.machine.replica.functions)  # for new contexts
 
     @property

@@ -19,7 +19,8 @@ from rayft._lazy_modules import LazyModule
 from rayft.actors.database.databases.directory import SYSTEM
 from rayft.actors.database.execution.context import RequestContext, client_metadata
 from rayft.actors.database.execution.database import READ_ONLY
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Begin, ChangeLog
 from rayft.bolt.records import decode_parameters
@@ -47,7 +48,8 @@ _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 
 
 def capture(
-    executor: Executor,
+    runtime: Runtime,
+    guard: PrivilegeGuard,
     server_id: int,
     before: Root,
     write_set: WriteSet,
@@ -57,10 +59,8 @@ def capture(
     request, began_at = author.request, author.received
     if (transaction := author.transaction) is not None:
         request, began_at = transaction.request, transaction.began_at
-    runtime = executor.runtime
     now = date_time_of(runtime.now())
     began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
-    guard = executor.guard
     mode = before.changes.mode
     metadata = ChangeMetadata(
         guard.name(request),

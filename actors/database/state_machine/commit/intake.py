@@ -227,7 +227,16 @@ class Intake:
         split = SplitWrite(context.prepared, context.parameters, result)
         database = context.database
         view = View(database.view(), self.replica.applied_index, version=database.version)
-        BatchedRun(self.executor, self.resubmit, context, view, split)
+        executor = self.executor
+        BatchedRun(
+            executor.context_of,
+            executor.answer,
+            executor.responder,
+            self.resubmit,
+            context,
+            view,
+            split,
+        )
 
     def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
         """Make a blocked statement wait for its locks, or else release the locks that it holds."""

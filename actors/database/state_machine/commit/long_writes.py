@@ -33,13 +33,13 @@ from math import inf
 from rayft.actors.base import limits
 from rayft.actors.database.admission.job import Job
 from rayft.actors.database.admission.line import Line
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.context import ContextOf, OpenTransaction, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.turns import BATCH_BYTES_MIN
 from rayft.actors.database.execution.jobs import job_of, tenant_of
 from rayft.actors.database.execution.query_threads import give_way
-from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.execution.scheduler import Scheduler
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.runs import (
     WriteRunner,
@@ -162,11 +162,15 @@ class LongWrites:
 
     def __init__(
         self,
-        executor: Executor,
+        runtime: Runtime,
+        scheduler: Scheduler,
+        context_of: ContextOf,
         submit: Callable[[Task], None],
         runner: WriteRunner,
     ) -> None:
-        self._executor = executor
+        self._runtime = runtime
+        self._scheduler = scheduler
+        self._context_of = context_of
         self._submit = submit
         self.runner = runner
         self.writes: list[LongWrite] = []  # the oldest first
@@ -192,14 +196,14 @@ class LongWrites:
         if self.writes and len(line or ()) < DOUBT_LINE_MAX and self._is_worth_a_trial(context):
             return False
         # A short run would probably be held for the long ones, and so run in vain.
-        if line and line.is_surging(self._executor.runtime.clock()):
+        if line and line.is_surging(self._runtime.clock()):
             return 2 * context.request.size >= next(iter(line)).work.context.request.size
         size = self._was_long.get(_plan_key(context)) if self._was_long else None
         return size is not None and 2 * context.request.size >= size
 
     def _is_worth_a_trial(self, context: RequestContext) -> bool:
         """Whether a request's size says nothing about its cost, and an error would cost much."""
-        since = self._executor.runtime.clock() - DOUBT_SECONDS
+        since = self._runtime.clock() - DOUBT_SECONDS
         is_small = context.request.size < BATCH_BYTES_MIN
         return is_small and any(write.started_at < since for write in self.of(context.database))
 
@@ -233,7 +237,7 @@ class LongWrites:
             write.line = tenant_of(context), _plan_key(context)
             if (line := self._lines.get(write.line)) is not None:
                 job = job_of(Job, write, context)
-                job.queued_at = self._executor.runtime.clock()
+                job.queued_at = self._runtime.clock()
                 line.put(job)
                 return
             self._lines[write.line] = Line()
@@ -245,7 +249,7 @@ class LongWrites:
         if key is None:
             return
         if line := self._lines[key]:
-            self.writes.append(line.take(self._executor.runtime.clock()).work)
+            self.writes.append(line.take(self._runtime.clock()).work)
         else:
             del self._lines[key]
 
@@ -264,7 +268,7 @@ class LongWrites:
         """A write's read set, including the properties that decide what its user may see."""
         assert context.transaction is not None, "every long write belongs to one"
         found = _own_read_set(context)
-        restrictions = self._executor.context_of(context.transaction).limits.restrictions
+        restrictions = self._context_of(context.transaction).limits.restrictions
         if restrictions is None or not restrictions.conditional:
             return found
         return found.joined(ReadSet(keys={each.key for _, each in restrictions.conditional}))
@@ -327,7 +331,7 @@ class LongWrites:
                 database = write.context.database
                 attempt = write.attempt = WriteAttempt(database.head.fork(), database.version)
                 write.attempts += 1
-                write.started_at = self._executor.runtime.clock()
+                write.started_at = self._runtime.clock()
                 if write.attempts == 1:
                     attempt.own = own_fork(write.transaction, attempt.start.fork)
                 if attempt.start.triggers.by_name:
@@ -337,14 +341,14 @@ class LongWrites:
                 write.transaction.on(Event.RUN)
                 write.context.has_started = True  # other writes may be held for it from now on
                 run = partial(self._run, write, attempt)
-                self._executor.scheduler.long(run, write.context, is_urgent=True)
+                self._scheduler.long(run, write.context, is_urgent=True)
                 self._call_next(write)
             older.append(write)
             places -= 1
 
     def _run(self, write: LongWrite, attempt: WriteAttempt, context: RequestContext) -> None:
         """Run one attempt of a long write on its fork, in a query thread."""
-        runtime = self._executor.runtime
+        runtime = self._runtime
         started, cpu = runtime.clock(), runtime.thread_time()
         try:
             self._execute(write, attempt)
@@ -374,7 +378,7 @@ class LongWrites:
 
         Later writes and the server's sweeps continue the work.
         """
-        packer, clock = write.context.database.packer, self._executor.runtime.clock
+        packer, clock = write.context.database.packer, self._runtime.clock
         deadline = clock() + seconds
 
         def goes_on() -> bool:
@@ -462,7 +466,7 @@ class LongWrites:
         return self._take(lambda _: True)
 
     def _take(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
-        now = self._executor.runtime.clock()
+        now = self._runtime.clock()
         taken = dict.fromkeys(filter(chosen, [*self.held, *(one.context for one in self.writes)]))
         for line in self._lines.values():
             jobs = line.remove(lambda job: chosen(job.work.context), now)

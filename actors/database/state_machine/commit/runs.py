@@ -13,9 +13,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.context import ContextOf, OpenTransaction, RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
@@ -35,13 +34,14 @@ __all__ = ["WriteRunner", "applied", "own_fork", "to_commit"]
 class WriteRunner:
     """Runs requests to produce ``Write`` objects, in any thread. Methods raise ``GraphError``."""
 
-    def __init__(self, executor: Executor, firer: Firer) -> None:
-        self._executor = executor
+    def __init__(self, context_of: ContextOf, firer: Firer) -> None:
+        self._context_of = context_of
         self.firer = firer
 
     def run(self, context: RequestContext, start: Root, supervision: Supervision) -> Write:
         """Run an autocommit statement with its triggers, or a trigger's oldest queued run."""
-        executor, database, transaction = self._executor, context.database, context.transaction
+        database = context.database
+        transaction = context.transaction
         assert transaction is not None and context.prepared is not None, "it is prepared"
         if context.trigger:
             write_set = self.firer.run_backlog(context, root := start.fork(), supervision)
@@ -49,7 +49,7 @@ class WriteRunner:
         fires = bool(start.triggers.active)
         # An idempotency key stands for one transaction.
         is_alone = context.on_reply is None and not transaction.idempotency_key
-        own = executor.context_of(transaction).limited(
+        own = self._context_of(transaction).limited(
             cancelled=supervision.cancelled,
             before_rows=supervision.before_rows,
             may_split=is_alone and may_split(context.prepared),
@@ -71,7 +71,7 @@ class WriteRunner:
         for context in contexts:
             transaction, prepared = context.transaction, context.prepared
             assert transaction is not None and prepared is not None, "it is prepared"
-            own = self._executor.context_of(transaction)
+            own = self._context_of(transaction)
             if own.limits.restrictions is not None:  # this user has a restricted graph view
                 break
             if work is None:

@@ -10,8 +10,8 @@ from __future__ import annotations
 from contextlib import suppress
 
 from rayft.actors.database.auth.users import NOBODY
-from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.binding import Binder
+from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.rpc.requests import Begin, Request, TokenUser
 from rayft.bolt import status as codes
@@ -27,20 +27,22 @@ _TO_ADOPT = "ALTER TRIGGER ... OWNER TO CURRENT USER gives it another owner."
 class TriggerUsers:
     """Resolves the user as whom a trigger runs. Any thread may use it."""
 
-    def __init__(self, executor: Executor) -> None:
-        self._executor = executor
+    def __init__(self, binder: Binder, databases: Databases) -> None:
+        self._binder = binder
+        self._guard = binder.guard
+        self._databases = databases
 
     def request_of(self, identity: str, token_roles: tuple[str, ...] | None = None) -> Request:
         """Build a request with a user's current privileges.
 
         Raises ``GraphError`` if the user is dropped or suspended.
         """
-        users = self._executor.guard.users
+        users = self._guard.users
         if token_roles is not None:
             return Begin(login=NOBODY, token_user=TokenUser(identity, token_roles))
         if not identity or not users:  # a cluster without users checks no privileges
             return Begin()
-        user = users.acting_for(identity, self._executor.databases.users_cluster_id)
+        user = users.acting_for(identity, self._databases.users_cluster_id)
         if user is None or user.suspended:
             raise GraphError(
                 f"The trigger runs with the rights of '{users.name_of(identity)}', who is "
@@ -60,7 +62,7 @@ class TriggerUsers:
 
         A queued trigger run could otherwise wait for the unknown roles to appear.
         """
-        return tuple(filter(self._executor.guard.users.knows_role, token_roles))
+        return tuple(filter(self._guard.users.knows_role, token_roles))
 
     def obstacle(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:
         """The reason why an AFTER COMMIT trigger's next run must wait for its user, or None."""
@@ -69,9 +71,9 @@ class TriggerUsers:
         try:
             owner = self.request_of(trigger.definition.owner)
             if owner.impersonated:
-                engine = self._executor.binder.engine(database.record)
+                engine = self._binder.engine(database.record)
                 prepared = engine.prepare(body_of(trigger.definition).text)
-                self._executor.guard.check_rights(owner, database.record, rights_for(prepared))
+                self._guard.check_rights(owner, database.record, rights_for(prepared))
         except CypherError:  # the run fails, whoever its user is
             return None
         except GraphError as error:
@@ -79,12 +81,12 @@ class TriggerUsers:
         return None
 
     def _awaited_invoker(self, trigger: Trigger) -> GraphError | None:
-        users, firing = self._executor.guard.users, trigger.backlog.first
+        users, firing = self._guard.users, trigger.backlog.first
         if firing.token_roles is not None:
             if not firing.token_roles or self.known_roles(firing.token_roles):
                 return None
             awaited = f"a role of the user '{users.name_of(firing.invoker)}'"
-        elif users and users.may_arrive(firing.invoker, self._executor.databases.users_cluster_id):
+        elif users and users.may_arrive(firing.invoker, self._databases.users_cluster_id):
             awaited = f"the user '{users.name_of(firing.invoker).removesuffix(' (dropped)')}'"
         else:
             return None

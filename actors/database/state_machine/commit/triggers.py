@@ -26,10 +26,16 @@ from msgspec.structs import replace
 
 from rayft.actors.base import limits
 from rayft.actors.database.databases.stalls import Cause
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext, client_metadata
+from rayft.actors.database.execution.binding import Binder
+from rayft.actors.database.execution.context import (
+    ContextOf,
+    OpenTransaction,
+    RequestContext,
+    client_metadata,
+)
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import for_client
+from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.projections import caller_of
 from rayft.actors.database.execution.state_parts import pending_bytes
@@ -129,9 +135,21 @@ def defers_checks(root: Root) -> bool:
 class Firer:
     """Runs triggers with their users' privileges and limits. Any thread may use it."""
 
-    def __init__(self, executor: Executor) -> None:
-        self._executor = executor
-        self.users = TriggerUsers(executor)
+    def __init__(
+        self,
+        binder: Binder,
+        users: TriggerUsers,
+        context_of: ContextOf,
+        memory: MemoryPool,
+        clock: Callable[[], float],
+    ) -> None:
+        self._binder = binder
+        self._guard = binder.guard
+        self._settings = binder.settings
+        self._context_of = context_of
+        self._memory = memory
+        self._clock = clock
+        self.users = users
         # Trigger failures since the server started, counted by the state machine's thread.
         self.failures = 0
         # The time of the last failure in each database for which ``status`` shows one.
@@ -281,7 +299,7 @@ class Firer:
     def _obstacle(self, database: ServerDatabase, trigger: Trigger) -> GraphError | None:
         """The reason why a trigger's next run must wait for a user or a function to be created."""
         try:
-            self._executor.binder.engine(database.record).prepare(body_of(trigger.definition).text)
+            self._binder.engine(database.record).prepare(body_of(trigger.definition).text)
         except CypherError as error:
             # The statement was valid once. But a restore, for example, brings no functions.
             return FunctionUnavailable(error.message, code=error.code)
@@ -298,7 +316,7 @@ class Firer:
         request = _transaction(context).request
         token = None if request.impersonated else request.token_user
         if token is None:
-            return Firing(encode_events(events), self._executor.guard.identity(request))
+            return Firing(encode_events(events), self._guard.identity(request))
         return Firing(encode_events(events), token.name, self.users.known_roles(token.roles))
 
     # ----------------------------------------------------------------- a backlog
@@ -350,7 +368,7 @@ class Firer:
     ) -> WriteSet:
         own, body = fired.context, body_of(fired.trigger.definition)
         prepared = own.engine.prepare(body.text)
-        self._executor.guard.check_rights(own.user, own.database, rights_for(prepared))
+        self._guard.check_rights(own.user, own.database, rights_for(prepared))
         work = own.new_transaction(root, context.database.ids, explicit=is_partial, shared=False)
         parameters = body.parameters(fired.events, work.root, client_metadata(fired.metadata))
         for _ in work.run(prepared, parameters).chunks():
@@ -376,9 +394,9 @@ class Firer:
 
         The run has its own time limit, and its memory is charged to the transaction.
         """
-        executor, transaction = self._executor, _transaction(context)
-        guard, record = executor.guard, context.database.record
-        seconds = min(supervision.seconds, executor.settings.seconds_max / 2)
+        transaction = _transaction(context)
+        guard, record = self._guard, context.database.record
+        seconds = min(supervision.seconds, self._settings.seconds_max / 2)
 
         def caller(_: object) -> StatementCaller:
             own = caller_of(replace(transaction, request=user), guard, None)
@@ -386,11 +404,11 @@ class Firer:
             is_invoker = trigger.definition.as_invoker
             return own if is_invoker else own._replace(invoker=caller_of(transaction, guard, None))
 
-        return executor.binder.context(user, record).limited(
-            deadline_s=executor.runtime.clock() + seconds,
+        return self._binder.context(user, record).limited(
+            deadline_s=self._clock() + seconds,
             cancelled=supervision.cancelled,
             before_rows=supervision.before_rows,
-            memory=executor.memory,
+            memory=self._memory,
             owner=transaction,
             caller=caller,
         )
@@ -443,7 +461,7 @@ class Firer:
             stall = Cause.GAVE_UP
         if isinstance(error, GraphError) and error.code != TIMED_OUT and (parts := error.parts):
             reason = f"{parts.cause} {parts.remedy}"  # omit the outcome, which is added below
-        rights = self._executor.context_of(transaction).limits.restrictions
+        rights = self._context_of(transaction).limits.restrictions
         knows_more = not trigger.definition.as_invoker and rights is not None and rights.hides
         if knows_more and not reason.startswith(_VALIDATIONS):
             reason = "SHOW TRIGGERS has the reason, which may name data that is hidden from you."
@@ -479,7 +497,7 @@ class Firer:
                 self.failures += 1
 
     def _show_failure(self, database: ServerDatabase, cause: Cause, name: str) -> None:
-        now = self._failed_at[database] = self._executor.runtime.clock()
+        now = self._failed_at[database] = self._clock()
         database.stalls.note(cause, name, now)
 
     def sweep(self, now: float) -> None:
@@ -501,7 +519,7 @@ class Firer:
         The exception is the nodes at the other end of relationships that DETACH DELETE removes.
         """
         database, found = context.database, own
-        triggers, engine = database.head.triggers, self._executor.binder.engine(database.record)
+        triggers, engine = database.head.triggers, self._binder.engine(database.record)
         running = [each for each in triggers.active if not each.definition.after_commit]
         if context.trigger:
             running = [each for each in triggers.by_name.values() if each.name == context.trigger]
@@ -514,7 +532,7 @@ class Firer:
                 found = found.joined(read_set_of(prepared))
                 found.given |= not knows_entities
                 # The trigger may run for another user, whose privileges test these properties.
-                found.keys |= self._executor.guard.users.condition_keys
+                found.keys |= self._guard.users.condition_keys
         return found
 
 

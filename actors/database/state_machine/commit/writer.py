@@ -49,6 +49,7 @@ from rayft.actors.database.state_machine.commit.long_writes import (
 from rayft.actors.database.state_machine.commit.pipeline import CommitPipeline, check_size
 from rayft.actors.database.state_machine.commit.runs import WriteRunner
 from rayft.actors.database.state_machine.commit.staging import Staging
+from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.actors.database.state_machine.commit.triggers import Firer
 from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.state_machine.events import WriteProposal
@@ -63,6 +64,7 @@ from rayft.graph.errors import (
     GraphError,
 )
 from rayft.graph.storage.cdc.change_log import OFF
+from rayft.graph.storage.store import Root
 
 __all__ = ["Writer"]
 
@@ -76,14 +78,22 @@ _STEP_SECONDS = 0.00002  # about the time to commit one step of a write set
 class Writer:
     """Queues, executes and proposes the leader's writes.
 
-    It belongs to the state machine's thread; only ``submit`` may be called by others.
+    It belongs to the state machine's thread; only ``submit`` and ``resubmit`` may be called
+    by others.
     """
 
     def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
         self._replica = replica
         self._executor = executor
         self._host = host
-        self._clock = executor.runtime.clock
+        self._responder = executor.responder
+        self._transactions = executor.transactions
+        self._turns = executor.refresher.turns
+        self._wall_clock = executor.wall_clock
+        self._runtime = runtime = executor.runtime
+        self._usage = runtime.usage
+        self._clock = runtime.clock
+        self._capture = partial(capture, runtime, executor.guard, host.server_id)
         self._mutex = threading.Lock()
         self._queue: FairQueue[RequestContext] = FairQueue()
         self._released: set[Job[RequestContext]] = set()  # those that a long write had blocked
@@ -92,11 +102,14 @@ class Writer:
         self._has_quiet_write = False  # a quiet tenant has queued a write since the last batch
         self._bytes_of: dict[object, int] = {}  # ``waiting_bytes`` by database
         self.work_seconds = 0.0  # processor time since the checkpoint scheduler last reset it
-        self.firer = Firer(executor)
-        self.long_writes = LongWrites(executor, host.submit, WriteRunner(executor, self.firer))
+        users = TriggerUsers(executor.binder, replica.databases)
+        context_of = executor.context_of
+        self.firer = Firer(executor.binder, users, context_of, executor.memory, self._clock)
+        runner = WriteRunner(context_of, self.firer)
+        self.long_writes = LongWrites(runtime, executor.scheduler, context_of, host.submit, runner)
         # The version of the last proposal that changes the database directory.
         self._directory_version = 0
-        self.room = RoomWatch(replica, host, executor.memory, self._clock)
+        self.room = RoomWatch(replica, replica.databases, host, executor.memory, self._clock)
         self._generation = 0  # see ``WriteProposal``
         self._committed_at = -inf
         self._commit_seconds = 0.0  # the moving average of the time from proposal to commit
@@ -129,7 +142,7 @@ class Writer:
                 job = job_of(Job, context, context)
                 if admitted or self._has_room_for(job):
                     self._queue.put(job, now)
-                    self._has_quiet_write |= self._executor.runtime.usage.is_quiet(job.tenant)
+                    self._has_quiet_write |= self._usage.is_quiet(job.tenant)
                     self._count(job, 1)
                 else:
                     refused.append(context)
@@ -154,7 +167,8 @@ class Writer:
             if left := self._bytes_of.pop(job.tenant.database, 0) + size:
                 self._bytes_of[job.tenant.database] = left
 
-    def _resubmit(self, context: RequestContext) -> None:
+    def resubmit(self, context: RequestContext) -> None:
+        """Queue a write to which the queue's limits do not apply, from any thread."""
         self.submit([context], admitted=True)
 
     def defer(self, task: Task) -> None:
@@ -225,7 +239,7 @@ class Writer:
 
     def _holds_awaited_lock(self) -> bool:
         """Whether a queued COMMIT holds a lock or a turn for which another transaction waits."""
-        if self._executor.refresher.turns.await_commit():
+        if self._turns.await_commit():
             return True
         with self._mutex:
             first = [job.work for job in islice(self._queue, limits.OVERLAPPING_BATCH_MIN)]
@@ -237,7 +251,7 @@ class Writer:
 
     @property
     def _batch_seconds_max(self) -> float:
-        if not self._executor.runtime.usage.is_shared:
+        if not self._usage.is_shared:
             return limits.WRITE_BATCH_SECONDS_MAX
         # Few batches may be uncommitted, so small ones would leave the leader idle beside slow
         # disks or distant servers.
@@ -343,7 +357,7 @@ class Writer:
         since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
         if (
             writes < limits.GROUP_COMMIT_WRITES
-            and self._executor.transactions.have_begun(wanted, since)
+            and self._transactions.have_begun(wanted, since)
             and not self._holds_awaited_lock()
         ):
             return max(first.work.received + limits.GROUP_COMMIT_SECONDS_MAX - now, 0.0)
@@ -363,7 +377,7 @@ class Writer:
     def sweep(self, now: float) -> None:
         """Refuse the writes that have timed out, or that wait for an unresponsive majority."""
         if overdue := self.long_writes.take_overdue(now):
-            self._executor.reply_all([(c, self._executor.refusal(c, now)) for c in overdue])
+            self._responder.reply_all([(c, self._executor.refusal(c, now)) for c in overdue])
             self._release()
         self._discard_staged()
         if self.is_late():
@@ -371,7 +385,7 @@ class Writer:
         elif not self._replica.leading_term:  # a new leader cannot commit its first entry
             self._refuse(self._take(lambda job: job.work.deadline < now), Status.NOT_LEADER)
         elif self.waiting and (gone := self._take(lambda job: job.is_abandoned(now))):
-            self._executor.reply_all([(c, self._executor.refusal(c, now)) for c in gone])
+            self._responder.reply_all([(c, self._executor.refusal(c, now)) for c in gone])
 
     def _take(self, chosen: Callable[[Job[RequestContext]], bool]) -> list[RequestContext]:
         with self._mutex:
@@ -383,12 +397,12 @@ class Writer:
     def _refuse(self, contexts: Sequence[RequestContext], status: Status) -> None:
         if contexts:
             term = self._replica.soft_state.term
-            self._executor.reply_all([(c, c.reply(status, term)) for c in contexts])
+            self._responder.reply_all([(c, c.reply(status, term)) for c in contexts])
 
     # ----------------------------------------------------------------- executing
 
     def _execute(self, jobs: _Jobs, finished: LongWrite | None = None) -> None:
-        batch, thread_time = DraftEntry(), self._executor.runtime.thread_time
+        batch, thread_time = DraftEntry(), self._runtime.thread_time
         contexts, started = [job.work for job in jobs], thread_time()
         before = [context.run_seconds for context in contexts]
         everything = contexts if finished is None else [finished.context, *contexts]
@@ -399,7 +413,7 @@ class Writer:
                 batch.at_once += [(context, context.error_reply(error)) for context in group]
                 continue
             pipeline = self._pipeline(database, batch)
-            Intake(pipeline, self._replica, self._executor, self._resubmit).take(group, finished)
+            Intake(pipeline, self._replica, self._executor, self.resubmit).take(group, finished)
         seconds = thread_time() - started
         if finished is None:
             self._settle(jobs, before, seconds)
@@ -412,7 +426,7 @@ class Writer:
         if finished is not None and finished.attempt is self._staging.attempt:
             self._staging.end()
         if batch.at_once:
-            self._executor.reply_all(batch.at_once)
+            self._responder.reply_all(batch.at_once)
         for task in batch.afterwards:
             task()
         batch.afterwards.clear()  # a task may refer to the batch, and that cycle would keep graphs
@@ -423,7 +437,7 @@ class Writer:
         ``before`` has their earlier ``run_seconds``. A COMMIT counts by the size of its write set.
         """
         weights = [_weight(job.work, earlier) for job, earlier in zip(jobs, before, strict=True)]
-        unit, usage = seconds / (sum(weights) or 1.0), self._executor.runtime.usage
+        unit, usage = seconds / (sum(weights) or 1.0), self._usage
         with self._mutex:
             for job, weight in zip(jobs, weights, strict=True):
                 self._queue.settle(job, unit * weight)
@@ -450,16 +464,20 @@ class Writer:
         return groups
 
     def _pipeline(self, database: ServerDatabase, entry: DraftEntry) -> CommitPipeline:
-        captures = partial(capture, self._executor, self._host.server_id)
         return CommitPipeline(
             database,
             entry,
-            captures,
+            self._capture,
             self.room,
             self.long_writes,
             self._would_stage,
             self._replica.format,
         )
+
+    def exchange(self, database: ServerDatabase, root: Root) -> None:
+        """Replace a database's whole graph, and restart its long writes. The caller proposes it."""
+        self._replica.exchange(database, root)
+        self.long_writes.restart(database)
 
     def commit_alone(self, database: ServerDatabase, write: Write) -> list[bytes]:
         """Accept a write that gets a log entry of its own, and return its encoded write sets.
@@ -526,7 +544,7 @@ class Writer:
         assert self.is_format_raised or log_commands.sets_format(payload)
         ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
         version = replica.speculate(payload, now, answers, ids, keys, written)
-        entries = log_commands.split(payload, self._executor.wall_clock.stamp_ms())
+        entries = log_commands.split(payload, self._wall_clock.stamp_ms())
         in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
         self._host.post(
             WriteProposal(version, replica.leading_term, self._generation, entries, in_stream)
@@ -559,7 +577,7 @@ class Writer:
         self._generation += 1
         self._staging.end()
         self._staging.window.reset()
-        transactions = self._executor.transactions
+        transactions = self._transactions
         dropped = self._replica.follow()
         log.info("lost the leadership", unknown_batches=len(dropped))
         transactions.close_writers()

@@ -32,8 +32,11 @@ from rayft.actors.database.databases.directory import DatabaseRecord, DirectoryC
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.execution.wall_clock import WallClock
 from rayft.actors.database.past.states import PastState
 from rayft.actors.database.rpc.conflict_rows import conflict_error, encode_rows
 from rayft.actors.database.rpc.replies import Status
@@ -43,8 +46,7 @@ from rayft.actors.database.state_machine.commit.entry import done, transaction_i
 from rayft.actors.database.state_machine.commit.write import Write, WritePart
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.forks.past_states import PastStates
-from rayft.actors.database.state_machine.forks.side_work import limits_check
-from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.forks.side_work import SideWork
 from rayft.actors.database.state_machine.log_commands import NOBODY, BranchMerged, DatabasesChanged
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
@@ -99,33 +101,40 @@ class Branching:
     def __init__(
         self,
         replica: Replica,
-        executor: Executor,
         writer: Writer,
-        host: Host,
         states: PastStates,
+        side_work: SideWork,
+        responder: Responder,
+        guard: PrivilegeGuard,
+        settings: QuerySettings,
+        wall_clock: WallClock,
         resume: Callable[[RequestContext, object], None],
     ) -> None:
-        self._host = host
+        self._side_work = side_work
+        self._responder = responder
+        self._guard = guard
+        self._settings = settings
+        self._wall_clock = wall_clock
         self._states = states
         self._resume = resume
         self._replica = replica
-        self._executor = executor
+        self._databases = replica.databases
         self._writer = writer
 
     def execute(
         self, context: RequestContext, change: BranchChange, given: Circumstances, prepared: object
     ) -> None:
         """Run a branch command, and propose its change, if any, to Raft. Raises ``GraphError``."""
-        replica, request = self._replica, context.request
-        directory = replica.databases.directory
-        record, name = find_branch(change, directory, self._executor.guard.home_database(request))
-        replica.databases.check_held(name)
+        request = context.request
+        directory = self._databases.directory
+        record, name = find_branch(change, directory, self._guard.home_database(request))
+        self._databases.check_held(name)
         self._authorize(request, change, record, directory.named(name))
         decided = decide_branch(change, record, name, directory, given)
         if decided is None:
             self._answer(context, "unchanged")
             return
-        parent = replica.databases.named(record.name)
+        parent = self._databases.named(record.name)
         parent.check_not_moving()
         self._writer.turn()  # otherwise a stream of such statements would starve writes
         if decided.stored:
@@ -138,21 +147,21 @@ class Branching:
             self._states.confirm(parent, prepared, position)
             decided = structs.replace(decided, as_of=prepared.last_index)
         if isinstance(change, MergeBranch | BranchConflicts):
-            self._merge(context, change, replica.databases.named(name), decided, prepared)
+            self._merge(context, change, self._databases.named(name), decided, prepared)
         else:
             changed = DatabasesChanged(decided, transaction_id(context))
             self._writer.propose_directory(log_commands.encode(changed), [done(context)])
 
     def drop_expired(self) -> None:
         """Propose to drop the branches that have expired according to this leader's clock."""
-        earliest_ms = self._executor.wall_clock.earliest_ms
-        if (change := expired(self._replica.databases.directory, earliest_ms)) is not None:
+        earliest_ms = self._wall_clock.earliest_ms
+        if (change := expired(self._databases.directory, earliest_ms)) is not None:
             payload = log_commands.encode(DatabasesChanged(change, NOBODY))
             self._writer.propose_directory(payload, [])
 
     def _answer(self, context: RequestContext, value: Any) -> None:
         reply = context.reply(Status.DONE, self._replica.applied_index, _PACKER.pack(value))
-        self._executor.reply(context, reply)
+        self._responder.reply(context, reply)
 
     def _authorize(
         self,
@@ -161,7 +170,7 @@ class Branching:
         parent: DatabaseRecord,
         branch: DatabaseRecord | None,
     ) -> None:
-        guard = self._executor.guard
+        guard = self._guard
         if isinstance(change, BranchConflicts):
             guard.authorize(request, parent, Right.READ)
             return
@@ -177,7 +186,7 @@ class Branching:
         is_frozen = branch.read_only and isinstance(change, DropBranch)
         if is_frozen or branch.owner != guard.identity(request):
             guard.require(request, _P.DROP_DATABASE)
-        self._replica.databases.named(branch.name).check_not_read_only()
+        self._databases.named(branch.name).check_not_read_only()
 
     def _check_parent(self, parent: ServerDatabase) -> None:
         """Raise ``GraphError`` unless a branch can begin from a database now."""
@@ -219,8 +228,8 @@ class Branching:
                 f"Triggers have yet to run in '{branch.name}', and a merge would leave out their "
                 "writes. Nothing was done; try again. SHOW TRIGGERS shows the backlog there."
             )
-        restrictions = self._executor.guard.restrictions(context.request, parent.record)
-        premises = branch, branch.version, replica.exchange_count, restrictions
+        restrictions = self._guard.restrictions(context.request, parent.record)
+        premises = branch, branch.version, self._databases.exchange_count, restrictions
         attempts = 0
         if isinstance(earlier, _MergeAttempt):
             attempts = earlier.number
@@ -239,7 +248,7 @@ class Branching:
         winner = Winner(Side(keep), ids) if keep else None
 
         def work() -> PreparedMerge | None:
-            check, start = limits_check(self._executor, context), base.recent_root()
+            check, start = self._side_work.limits_check(context), base.recent_root()
             planned = merge(start, ours, theirs, check, winner=winner, restrictions=restrictions)
             return self._work_out(context, change, branch, planned, restrictions)
 
@@ -257,13 +266,10 @@ class Branching:
         attempt_of: Callable[[PreparedMerge], _MergeAttempt],
     ) -> None:
         def run() -> None:
-            try:
-                if (prepared := work()) is not None:
-                    self._host.submit(partial(self._resume, context, attempt_of(prepared)))
-            except Exception as error:
-                self._executor.fail(context, error)
+            if (prepared := work()) is not None:
+                self._side_work.submit(partial(self._resume, context, attempt_of(prepared)))
 
-        self._executor.runtime.run_reads(run)
+        self._side_work.run(context, run)
 
     def _work_out(
         self,
@@ -281,7 +287,7 @@ class Branching:
             with suppress(ConstraintError):
                 return self._prepare(request, parent, planned, restrictions)
         check_constraints(planned)
-        sees_schema = self._executor.guard.sees_schema(request, parent)
+        sees_schema = self._guard.sees_schema(request, parent)
         if isinstance(change, BranchConflicts):
             self._answer(context, encode_rows(planned, sees_schema))
             return None
@@ -301,7 +307,7 @@ class Branching:
             raise _hidden()
         ours, write_sets = planned.sides.parent, planned.write_sets
         self._authorize_schema(request, parent, write_sets)
-        if not self._executor.settings.allows_nested(parent) and any(
+        if not self._settings.allows_nested(parent) and any(
             write_set.holds_nested() for write_set in write_sets
         ):
             raise refused(
@@ -330,7 +336,7 @@ class Branching:
         kinds = {type(step) for step in steps if step not in _REOPENING}
         for kind, action in _SCHEMA_PRIVILEGES.items():
             if kind in kinds:
-                self._executor.guard.authorize(request, parent, action)
+                self._guard.authorize(request, parent, action)
 
     def _propose_merge(
         self,

@@ -16,9 +16,10 @@ from typing import Final
 from rayft.actors.database.databases.changes import ErasePast, ResetDatabase
 from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.query_threads import checkpoint
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.past.past import Past, reset_root
 from rayft.actors.database.past.space import measure, oldest_to_keep
 from rayft.actors.database.past.states import PastState
@@ -28,7 +29,6 @@ from rayft.actors.database.state_machine.commit.entry import done, transaction_i
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.log_commands import NOBODY, PastChange, PastChanged
-from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.errors import GraphError
 
 __all__ = ["PastCommands"]
@@ -50,14 +50,15 @@ class PastCommands:
 
     def __init__(
         self,
-        replica: Replica,
-        executor: Executor,
+        databases: Databases,
         writer: Writer,
         states: PastStates,
+        runtime: Runtime,
         resume: Callable[[RequestContext, object], None],
     ) -> None:
-        self._replica = replica
-        self._executor = executor
+        self._databases = databases
+        self._pasts = databases.pasts
+        self._runtime = runtime
         self._writer = writer
         self._states = states
         self._resume = resume
@@ -66,7 +67,7 @@ class PastCommands:
 
     def erase(self, context: RequestContext, change: ErasePast) -> None:
         """Propose to erase a database's time-travel history. Raises ``GraphError``."""
-        database = self._replica.databases.named(change.name)
+        database = self._databases.named(change.name)
         erased = PastChange(erased=self._states.window(database).record.number)
         changed = PastChanged(erased, transaction_id(context))
         self._writer.propose(log_commands.encode(changed), [done(context)])
@@ -76,8 +77,8 @@ class PastCommands:
 
         The first call has no state yet. It requests one, and the command is resumed with it.
         """
-        replica, position = self._replica, position_of(change.to)
-        database = replica.databases.named(change.name)
+        position = position_of(change.to)
+        database = self._databases.named(change.name)
         database.check_writable()
         check_not_following(database.head)
         if self._writer.room.disk_refusal:
@@ -90,8 +91,7 @@ class PastCommands:
         with_backlogs = bool(state.root.triggers.backlog_count)
         root = reset_root(state.root, database.head, with_backlogs=with_backlogs)
         database.check_size(root)
-        replica.exchange(database, root)
-        self._writer.long_writes.restart(database)
+        self._writer.exchange(database, root)
         reset = PastChange(
             reset=(database.record.number, state.last_index), with_backlogs=with_backlogs
         )
@@ -100,17 +100,17 @@ class PastCommands:
 
     def sweep(self, *, may_propose: bool) -> None:
         """Maintain the next few histories: measure them, age them, and expire old states."""
-        replica, runtime = self._replica, self._executor.runtime
+        runtime = self._runtime
         self._started_ms = self._started_ms or int(runtime.time_of_day() * 1000)
-        if not replica.pasts:
+        if not self._pasts:
             return
         if runtime.clock() >= self._drop_at:
             self._drop_at = runtime.clock() + _BUILT_STATE_SECONDS
-            replica.pasts.drop_unused()
+            self._pasts.drop_unused()
         forgotten, aged, now = [], [], runtime.clock()
-        pasts = replica.pasts.in_turn(_PASTS_PER_SWEEP)
+        pasts = self._pasts.in_turn(_PASTS_PER_SWEEP)
         for past in pasts:
-            database = replica.databases.get(past.number)
+            database = self._databases.get(past.number)
             assert database is not None, "a past ends with its database"
             if past.latest.log_index <= past.oldest.log_index:
                 past.stopwatch.stop()
@@ -132,7 +132,7 @@ class PastCommands:
 
     def _measure(self, pasts: list[Past]) -> None:
         """Measure in a query thread the size of the histories that a checkpoint has changed."""
-        runtime, stored = self._executor.runtime, self._replica.databases.stored
+        runtime, stored = self._runtime, self._databases.stored
         if runtime.clock() < self._measure_at:
             return
         due = [

@@ -16,13 +16,14 @@ from typing import Final, NamedTuple
 from rayft.actors.database.databases.positions import PastPosition
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.past.pasts import Pasts
 from rayft.actors.database.past.states import PastState, Recipe, RetentionWindow, not_kept
-from rayft.actors.database.state_machine.forks.side_work import limits_check
-from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.forks.side_work import SideWork
 from rayft.actors.database.state_machine.log_commands import RestoreEnded, class_of
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
@@ -45,13 +46,25 @@ class _PastStateRequest(NamedTuple):
 class PastStates:
     """Finds or builds past versions of a graph, and queues the requests that wait for them.
 
-    It belongs to the state machine's thread. Any thread may call ``is_settled``.
+    It belongs to the state machine's thread. Any thread may call ``is_settled``. ``window``
+    returns a database's time-travel range, or None if it keeps no history.
     """
 
-    def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
-        self._replica = replica
-        self._executor = executor
-        self._host = host
+    def __init__(
+        self,
+        progress: Progress,
+        pasts: Pasts,
+        window: Callable[[ServerDatabase], RetentionWindow | None],
+        side_work: SideWork,
+        responder: Responder,
+        runtime: Runtime,
+    ) -> None:
+        self._progress = progress
+        self._pasts = pasts
+        self._window = window
+        self._side_work = side_work
+        self._responder = responder
+        self._runtime = runtime
         self._waiting: deque[_PastStateRequest] = deque()
         self._is_building = False
         # By database number and moment: the bookmark, and the time until which it is used.
@@ -59,7 +72,7 @@ class PastStates:
 
     def is_settled(self, database: ServerDatabase, position: PastPosition) -> bool:
         """Whether the state at ``position`` is final, because a later write is already applied."""
-        window = self._executor.window(database)
+        window = self._window(database)
         if window is None or not (position.is_index or window.is_in_time_order):
             return False
         own = window.past.translated(position, window.group)
@@ -69,7 +82,7 @@ class PastStates:
         """A database's time-travel range. Raises ``GraphError`` if it keeps no history."""
         if database.dropped:
             raise database.unavailable()
-        if (window := self._executor.window(database)) is None:
+        if (window := self._window(database)) is None:
             raise not_kept(database.name)
         return window
 
@@ -79,7 +92,7 @@ class PastStates:
         All servers must still be able to build that state when they apply the entry.
         """
         self.window(database).check_state(state, position)
-        pending = self._replica.pending
+        pending = self._progress.pending
         if any(database in one.views and class_of(one.payload) is RestoreEnded for one in pending):
             raise GraphError(
                 f"The database '{database.name}' is being restored. Nothing was done.",
@@ -97,31 +110,31 @@ class PastStates:
         self._serve(_PastStateRequest(context, database, position, then))
 
     def _serve(self, wanted: _PastStateRequest) -> None:
-        replica, (context, database, position, then) = self._replica, wanted
+        context, database, position, then = wanted
         try:
-            window, index = self.window(database), replica.applied_index
+            window, index = self.window(database), self._progress.applied_index
             if not position.is_index and not window.is_in_time_order:
                 key = database.record.number, position.value
                 position, until = self._resolved.get(key, (position, -inf))
-                if self._executor.runtime.clock() >= until:
+                if self._runtime.clock() >= until:
                     self._start(wanted, partial(self._resolve, wanted, window))
                     return
             position = window.translated(position)
             window.check_position(position, index)
-            found = replica.pasts.find(window.past, position, database.view(), index)
+            found = self._pasts.find(window.past, position, database.view(), index)
             if isinstance(found, PastState):
                 window.check_state(found, position)
                 then(found)
             else:
                 self._start(wanted, partial(self._build, wanted, found))
         except Exception as error:
-            self._executor.fail(context, error)
+            self._responder.fail(context, error)
 
     def _start(self, wanted: _PastStateRequest, task: Callable[[], None]) -> None:
         """Run a request's task in a query thread, or else let the request wait for its turn."""
         if not self._is_building:
             self._is_building = True
-            self._executor.runtime.run_reads(task)
+            self._runtime.run_reads(task)
         elif len(self._waiting) < WAITING_MAX:
             self._waiting.append(wanted)
         else:
@@ -136,15 +149,15 @@ class PastStates:
         try:
             resolved = window.resolved(wanted.position)
         except Exception as error:
-            self._executor.fail(wanted.context, error)
-        self._host.submit(partial(self._on_resolved, wanted, resolved, latest))
+            self._responder.fail(wanted.context, error)
+        self._side_work.submit(partial(self._on_resolved, wanted, resolved, latest))
 
     def _on_resolved(
         self, wanted: _PastStateRequest, resolved: PastPosition | None, latest: str
     ) -> None:
         if resolved is not None and resolved.text != latest:  # a write may still enter the latest
             kept = dict(list(self._resolved.items())[1 - _RESOLVED_MAX :])
-            until = self._executor.runtime.clock() + _RESOLVED_SECONDS
+            until = self._runtime.clock() + _RESOLVED_SECONDS
             kept[wanted.database.record.number, wanted.position.value] = resolved, until
             self._resolved = kept
         self._go_on(None if resolved is None else wanted._replace(position=resolved))
@@ -153,14 +166,14 @@ class PastStates:
         """Build a state within its request's limits of time and memory, in a query thread."""
         state = None
         try:
-            state = recipe.build(limits_check(self._executor, wanted.context))
+            state = recipe.build(self._side_work.limits_check(wanted.context))
         except Exception as error:
-            self._executor.fail(wanted.context, error)
-        self._host.submit(partial(self._built, wanted, state))
+            self._responder.fail(wanted.context, error)
+        self._side_work.submit(partial(self._built, wanted, state))
 
     def _built(self, wanted: _PastStateRequest, state: PastState | None) -> None:
         if state is not None:
-            self._replica.pasts.remember(state)
+            self._pasts.remember(state)
         self._go_on(None if state is None else wanted)
 
     def _go_on(self, first: _PastStateRequest | None) -> None:

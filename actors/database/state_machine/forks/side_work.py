@@ -1,4 +1,4 @@
-"""Time and memory limits for background work that is not a statement, such as a merge."""
+"""Runs a request's background work that is not a statement, such as a merge, within limits."""
 
 from __future__ import annotations
 
@@ -7,33 +7,67 @@ from itertools import count
 from typing import Final
 
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import timed_out
+from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.execution.query_threads import checkpoint
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.runtime import Runtime, Task
 
-__all__ = ["limits_check"]
+__all__ = ["SideWork"]
 
 # Limits are checked only once per this many calls, because measuring the memory is slow.
 _CALLS_PER_CHECK: Final = 16
 
 
-def limits_check(executor: Executor, context: RequestContext) -> Callable[[], None]:
-    """Make the limit check that background work for a request calls between its steps.
+class SideWork:
+    """Moves a request's work to a query thread, and back. Thread-safe.
 
-    The function yields to other threads. It raises ``GraphError`` if the request is aborted or
-    times out, or if the server cannot spare the memory that the process has gained since this call.
+    ``submit`` runs a task in the state machine's thread.
     """
-    pool, calls = executor.memory, count()
-    loan, before = pool.borrow(context.transaction), pool.resident_bytes()
 
-    def check() -> None:
-        if next(calls) % _CALLS_PER_CHECK:
-            return
-        checkpoint()
-        if context.transaction is not None:
-            context.transaction.check_not_aborted()
-        if executor.runtime.clock() > context.deadline:
-            raise timed_out()
-        loan.resize(max(pool.resident_bytes() - before, 0))
+    def __init__(
+        self,
+        runtime: Runtime,
+        memory: MemoryPool,
+        responder: Responder,
+        submit: Callable[[Task], None],
+    ) -> None:
+        self._runtime = runtime
+        self._memory = memory
+        self._responder = responder
+        self.submit = submit
 
-    return check
+    def run(self, context: RequestContext, work: Task) -> None:
+        """Run ``work`` in a query thread. If it raises an error, that is the request's reply."""
+
+        def guarded() -> None:
+            try:
+                work()
+            except Exception as error:
+                self._responder.fail(context, error)
+
+        self._runtime.run_reads(guarded)
+
+    def limits_check(self, context: RequestContext) -> Callable[[], None]:
+        """Make the limit check that background work for a request calls between its steps.
+
+        The function yields to other threads. It raises ``GraphError`` if the request is aborted
+        or times out, or if the server cannot spare the memory that the process has gained since
+        this call.
+        """
+        pool = self._memory
+        calls = count()
+        loan = pool.borrow(context.transaction)
+        before = pool.resident_bytes()
+
+        def check() -> None:
+            if next(calls) % _CALLS_PER_CHECK:
+                return
+            checkpoint()
+            if context.transaction is not None:
+                context.transaction.check_not_aborted()
+            if self._runtime.clock() > context.deadline:
+                raise timed_out()
+            loan.resize(max(pool.resident_bytes() - before, 0))
+
+        return check

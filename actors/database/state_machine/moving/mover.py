@@ -19,8 +19,9 @@ from rayft.actors.database.databases.catalog import Move
 from rayft.actors.database.databases.changes import refused
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.open_transactions import OpenTransactions
+from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.moves.protocol import (
     Advance,
     Fetch,
@@ -37,7 +38,7 @@ from rayft.actors.database.moves.space import shortage, working_bytes
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import MoveStep
 from rayft.actors.database.state_machine.commit.writer import Writer
-from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.forks.side_work import SideWork
 from rayft.actors.database.state_machine.log_commands import (
     BlocksArrived,
     MoveAdvanced,
@@ -77,17 +78,22 @@ class Mover:
     def __init__(
         self,
         replica: Replica,
-        executor: Executor,
         writer: Writer,
-        host: Host,
+        transactions: OpenTransactions,
+        side_work: SideWork,
+        responder: Responder,
+        clock: Callable[[], float],
         resume: Callable[[RequestContext, object], None],
     ) -> None:
+        self._transactions = transactions
+        self._side_work = side_work
+        self._responder = responder
+        self._clock = clock
         self._replica = replica
-        self._executor = executor
+        self._databases = replica.databases
+        self._arrivals = replica.arrivals
         self._writer = writer
-        self._host = host
         self._resume = resume
-        self._clock = executor.runtime.clock
         self._export: Export | None = None
         self._fetched_at = -inf
         # The last observed state of a move, and when it was first seen.
@@ -99,7 +105,7 @@ class Mover:
         Raises ``GraphError``.
         """
         step: Step = msgpack.decode(context.request_as(MoveStep).step, type=Step)
-        transit = self._replica.databases.transit
+        transit = self._databases.transit
         stage = stage_of(transit, step.move)
         if isinstance(step, Advance) and (after := advanced(transit, step)) is not None:
             self._advance(context, stage, after, is_checked=prepared is not None)
@@ -108,13 +114,13 @@ class Mover:
         elif isinstance(step, Store) and stage is MoveStage.COPYING:
             self._store(context, step)
         else:
-            names = self._replica.arrivals.blocks.names if isinstance(step, Look) else ()
+            names = self._arrivals.blocks.names if isinstance(step, Look) else ()
             data = b"".join(islice(names, _NAMES_MAX))
             self._answer(context, MoveAnswer(stage, data=data, format=self._replica.format))
 
     def sweep(self, *, may_propose: bool) -> None:
         """Abort a move that has blocked writes for too long, without asking any other group."""
-        transit, now = self._replica.databases.transit, self._clock()
+        transit, now = self._databases.transit, self._clock()
         if now - self._fetched_at > _IDLE_SECONDS_MAX or not self._replica.leading_term:
             self._export = None
         if transit != self._seen[0]:
@@ -129,7 +135,7 @@ class Mover:
     def _advance(
         self, context: RequestContext, stage: MoveStage, after: Transit, *, is_checked: bool
     ) -> None:
-        arrivals, manifest = self._replica.arrivals, None
+        arrivals, manifest = self._arrivals, None
         if after.stage is MoveStage.FROZEN:
             if obstacle := self._drain(self._held(after.move)):
                 self._answer(context, MoveAnswer(stage, obstacle))
@@ -138,9 +144,9 @@ class Mover:
 
             def check() -> None:
                 arrivals.check(after.top)
-                self._host.submit(partial(self._resume, context, after))
+                self._side_work.submit(partial(self._resume, context, after))
 
-            self._beside(context, check)
+            self._side_work.run(context, check)
             return
         elif after.stage is MoveStage.SERVING:
             manifest = arrivals.manifest(after.top)
@@ -153,14 +159,14 @@ class Mover:
     # ----------------------------------------------------------------- in the source
 
     def _held(self, move: Move) -> ServerDatabase:
-        if (database := self._replica.databases.get(move.database)) is None:
+        if (database := self._databases.get(move.database)) is None:
             raise refused("The database has been dropped or replaced", codes.DATABASE_NOT_FOUND)
         return database
 
     def _drain(self, database: ServerDatabase) -> str:
         """Drain a database's transactions; return why it cannot be frozen yet, or "" if it can."""
-        family, now = self._replica.databases.with_branches(database), self._clock()
-        running = [one for one in self._executor.transactions.all() if one.database in family]
+        family, now = self._databases.with_branches(database), self._clock()
+        running = [one for one in self._transactions.all() if one.database in family]
         if any(one.is_batched and one.running for one in running):
             return "A statement with CALL IN TRANSACTIONS is still running"
         copied = inf if self._export is None else self._export.round_bytes
@@ -185,7 +191,7 @@ class Mover:
         elif step.piece == export.piece + 1:
             export.go_on(self._replica, self._held(step.move), stage)
             self._export = export
-            self._beside(context, lambda: self._answer(context, export.next_piece(stage)))
+            self._side_work.run(context, lambda: self._answer(context, export.next_piece(stage)))
         else:
             raise refused("The leader that was sending the blocks was lost", codes.LEADER_SWITCH)
 
@@ -193,12 +199,12 @@ class Mover:
 
     def _store(self, context: RequestContext, step: Store) -> None:
         size = sum(len(block.unpack()) for block in split_records(step.blocks))
-        needed = working_bytes(self._replica.arrivals.blocks.held_bytes + size)
+        needed = working_bytes(self._arrivals.blocks.held_bytes + size)
         free = self._writer.room.free_disk_bytes
         if free is not None and (reason := shortage(step.move.target, needed, free)):
             raise no_room(reason)
         try:
-            if self._replica.arrivals.blocks.held_bytes > _HELD_BYTES_MAX:
+            if self._arrivals.blocks.held_bytes > _HELD_BYTES_MAX:
                 raise no_room("The leader is still writing the data received so far to disk.")
             # The blocks take memory twice: in the log, and in the replica.
             self._writer.room.reserve(2 * len(step.blocks))
@@ -214,13 +220,4 @@ class Mover:
     # ----------------------------------------------------------------- helpers
 
     def _answer(self, context: RequestContext, answer: MoveAnswer) -> None:
-        self._executor.reply(context, context.reply(body=msgpack.encode(answer)))
-
-    def _beside(self, context: RequestContext, work: Callable[[], None]) -> None:
-        def run() -> None:
-            try:
-                work()
-            except Exception as error:
-                self._executor.fail(context, error)
-
-        self._executor.runtime.run_reads(run)
+        self._responder.reply(context, context.reply(body=msgpack.encode(answer)))

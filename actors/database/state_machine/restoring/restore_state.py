@@ -10,16 +10,18 @@ from rayft.actors.database.auth.restored_access import AccessRequest, decide_acc
 from rayft.actors.database.auth.role_changes import refused
 from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
 from rayft.actors.database.auth.saved_access import denials_on, encode_access
-from rayft.actors.database.databases.standby_reports import StandbyReport
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.standby_reports import Reports, StandbyReport
 from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.database import Databases, ServerDatabase
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.rights import PrivilegeGuard
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.log_commands import StandbyReported, UsersChanged
-from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
@@ -40,21 +42,31 @@ _TO_RESTORE_USERS = (
 class StateSteps:
     """Executes ACCESS, DENIALS and STATUS on the leader. Its methods raise ``GraphError``."""
 
-    def __init__(self, replica: Replica, executor: Executor, writer: Writer) -> None:
-        self._replica = replica
-        self._executor = executor
+    def __init__(
+        self,
+        databases: Databases,
+        writer: Writer,
+        responder: Responder,
+        guard: PrivilegeGuard,
+        runtime: Runtime,
+    ) -> None:
+        self._databases = databases
+        self._responder = responder
+        self._guard = guard
+        self._runtime = runtime
         self._writer = writer
 
     def _check_first_group(self) -> None:
-        if self._replica.databases.directory.group:
+        if self._databases.directory.group:
             raise refused(
                 "Only the first group of servers can restore users or record a standby's status. "
                 "Run this statement in the database 'system'"
             )
 
-    def access(self, context: RequestContext, asked: AccessRequest) -> None:
+    def access(self, context: RequestContext, asked: AccessRequest, users: Users) -> None:
         """Restore users or denials. Whoever may replace a database may add denials on it."""
-        replica, guard, request = self._replica, self._executor.guard, context.request
+        guard = self._guard
+        request = context.request
         self._check_first_group()
         if asked.with_users:
             for action in _TO_RESTORE_USERS:
@@ -63,9 +75,13 @@ class StateSteps:
                 raise refused(
                     "Users cannot be restored while a user is impersonated", codes.FORBIDDEN
                 )
-        users, directory = replica.users, replica.databases.directory
+        directory = self._databases.directory
         change, report = decide_access(
-            asked, users, directory, replica.cluster_id, names_successors=guard.administers(request)
+            asked,
+            users,
+            directory,
+            self._databases.cluster_id,
+            names_successors=guard.administers(request),
         )
         may_know = all(guard.may(request, action) for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE))
         if not may_know:
@@ -75,42 +91,42 @@ class StateSteps:
             and not asked.with_users
             and (report.absent or not asked.saved)
         ):
-            target = replica.databases.find(asked.databases[0][1]).record
+            target = self._databases.find(asked.databases[0][1]).record
             report.readers = readers_of(users.changed(change, 0) if change else users, target)
         reply = partial(context.reply, Status.DONE, body=_row(report))
         if change is None:
-            self._executor.reply(context, reply())
+            self._responder.reply(context, reply())
             return
         payload = log_commands.encode(UsersChanged(change, transaction_id(context)))
         self._writer.propose(payload, [(context, reply)])
 
-    def denials(self, context: RequestContext) -> None:
+    def denials(self, context: RequestContext, users: Users) -> None:
         """Reply with an ``AccessRequest`` that copies this cluster's DENY rules to a standby."""
-        replica, executor = self._replica, self._executor
         for action in (_P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE):
-            executor.guard.require(context.request, action)
-        records = list(replica.databases.directory.without_branches())
-        denials = denials_on(replica.users, records)
+            self._guard.require(context.request, action)
+        records = list(self._databases.directory.without_branches())
+        denials = denials_on(users, records)
         places = {
             one.database for held in (*denials, *denials.roles.values()) for one in held.privileges
         }
         is_general = not places.isdisjoint((EVERY_DATABASE, HOME_DATABASE))
         is_general |= any(user.other_identities for user in denials)
         guarded = tuple((one, one.name) for one in records if is_general or one.number in places)
-        request = AccessRequest(replica.cluster_id, encode_access(denials), guarded)
-        executor.reply(context, context.reply(body=_row(request)))
+        request = AccessRequest(self._databases.cluster_id, encode_access(denials), guarded)
+        self._responder.reply(context, context.reply(body=_row(request)))
 
-    def status(self, context: RequestContext, report: StandbyReport | None) -> None:
+    def status(
+        self, context: RequestContext, report: StandbyReport | None, stored: Reports
+    ) -> None:
         """Store a standby's progress report. Without a report, reply with the stored ones."""
-        replica, executor = self._replica, self._executor
         self._check_first_group()
-        executor.guard.require(context.request, _P.ALL_DBMS)
+        self._guard.require(context.request, _P.ALL_DBMS)
         if report is None:
-            executor.reply(context, context.reply(body=_row(replica.standby)))
+            self._responder.reply(context, context.reply(body=_row(stored)))
             return
-        last = replica.standby.get(report.only)
+        last = stored.get(report.only)
         if last and last.taken_over_at is not None and report.taken_over_at is None:
-            database = replica.databases.find(report.only) if report.only else replica.database
+            database = self._databases.find(report.only) if report.only else self._databases.default
             if isinstance(database, ServerDatabase):
                 follows_anew = bool(database.head.changes.following)
             else:
@@ -122,7 +138,7 @@ class StateSteps:
                 raise refused(
                     "This cluster has taken over from its source, and is no longer a standby"
                 )
-        report = structs.replace(report, time_ms=int(executor.runtime.time_of_day() * 1000))
+        report = structs.replace(report, time_ms=int(self._runtime.time_of_day() * 1000))
         payload = log_commands.encode(StandbyReported(report, transaction_id(context)))
         self._writer.propose(payload, [done(context)])
 

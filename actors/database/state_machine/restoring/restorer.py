@@ -31,15 +31,15 @@ from msgspec import structs
 
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
-from rayft.actors.database.auth.restored_access import AccessRequest
 from rayft.actors.database.databases.directory import DirectoryChange
-from rayft.actors.database.execution.context import RequestContext
-from rayft.actors.database.execution.database import ServerDatabase
-from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.context import RequestContext, parameters_of
+from rayft.actors.database.execution.database import Databases, ServerDatabase
 from rayft.actors.database.execution.failures import no_room
-from rayft.actors.database.execution.memory_pool import QUERIES_PART
+from rayft.actors.database.execution.memory_pool import QUERIES_PART, MemoryPool
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.responder import Responder
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.rpc.requests import Restore
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
@@ -51,21 +51,18 @@ from rayft.actors.database.state_machine.log_commands import (
     RestoreEnded,
     RestorePart,
 )
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.progress import Progress
 from rayft.actors.database.state_machine.restoring.restore_branches import decide_branches
 from rayft.actors.database.state_machine.restoring.restore_parts import (
     BLOCKS_MAGIC,
     CHECKPOINT_BYTES,
+    RestoreParts,
 )
-from rayft.actors.database.state_machine.restoring.restore_state import StateSteps
 from rayft.actors.database.statements.restore_statements import (
     BeginRestore,
     CancelRestore,
-    DenialsWanted,
     EndRestore,
     PartOfRestore,
-    StandbyStatus,
-    parse_restore,
 )
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.packed_blocks import RecordSplitter
@@ -86,7 +83,6 @@ ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
 _COPIES = 2
 # Backpressure: no blocks are accepted while more bytes than this wait for a checkpoint.
 _HELD_BYTES_MAX = 3 * CHECKPOINT_BYTES
-_READING_STEPS = StandbyStatus(None), DenialsWanted()
 
 
 @dataclass(slots=True)
@@ -109,13 +105,28 @@ class _Upload:
 class Restorer:
     """The leader's side of a restore. It belongs to the state machine's thread."""
 
-    def __init__(self, replica: Replica, executor: Executor, writer: Writer, host: Host) -> None:
-        self._replica = replica
-        self._executor = executor
+    def __init__(
+        self,
+        progress: Progress,
+        databases: Databases,
+        parts: RestoreParts,
+        writer: Writer,
+        responder: Responder,
+        memory: MemoryPool,
+        runtime: Runtime,
+        settings: QuerySettings,
+        host: Host,
+    ) -> None:
+        self._progress = progress
+        self._databases = databases
+        self._parts = parts
+        self._responder = responder
+        self._memory = memory
+        self._runtime = runtime
+        self._settings = settings
         self._writer = writer
         self._host = host
-        self._clock = executor.runtime.clock
-        self._steps = StateSteps(replica, executor, writer)
+        self._clock = runtime.clock
         self._upload: _Upload | None = None
         # Callbacks that each finish a restore whose backup is loaded; ``turn`` runs them.
         self.loaded: list[Callable[[], None]] = []
@@ -132,29 +143,23 @@ class Restorer:
         if upload is not None and idle and now - upload.used_at > limits.RESTORE_IDLE_SECONDS_MAX:
             log.warning("a restore was not gone on with", name=upload.name)
             self._upload = None
-        if self._upload is None and self._replica.restore_parts.name and self._writer.has_room():
-            self._drop(self._replica.restore_parts.name)
+        if self._upload is None and self._parts.name and self._writer.has_room():
+            self._drop(self._parts.name)
 
     def lose(self) -> None:
         """Forget the uploaded backup, because the leadership or a proposal was lost."""
         self._upload = None
 
-    def execute(self, context: RequestContext) -> None:
-        """Execute one step of a restore, after the earlier ones are committed.
+    def execute(
+        self,
+        context: RequestContext,
+        statement: BeginRestore | PartOfRestore | EndRestore | CancelRestore,
+    ) -> None:
+        """Execute one step of an upload, after the earlier ones are committed.
 
         Raises ``GraphError``.
         """
-        query = context.request_as(Restore).statement.query
-        statement = parse_restore(query, self._executor.parameters(context))
-        if self._writer.room.disk_refusal and statement not in _READING_STEPS:
-            raise no_room(self._writer.room.disk_refusal)
-        if isinstance(statement, StandbyStatus):
-            self._steps.status(context, statement.report)
-        elif isinstance(statement, DenialsWanted):
-            self._steps.denials(context)
-        elif isinstance(statement, AccessRequest):
-            self._steps.access(context, statement)
-        elif isinstance(statement, BeginRestore):
+        if isinstance(statement, BeginRestore):
             self._begin(context, statement)
         else:
             self._go_on(context, statement)
@@ -204,8 +209,8 @@ class Restorer:
         )
         log.info("restore begun", name=upload.name, replace=statement.replace)
         more: dict[str, int] = {} if blocks is None else {"blocks": True}
-        if more and "branches" in self._executor.parameters(context):
-            more["format"] = self._replica.format
+        if more and "branches" in parameters_of(context):
+            more["format"] = self._progress.format
         self._answer(context, restore=upload.name, **more)
 
     def _part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
@@ -224,7 +229,7 @@ class Restorer:
         _check_order(upload, part)
         room = self._writer.room
         try:
-            if self._replica.restore_parts.held_bytes > _HELD_BYTES_MAX:
+            if self._parts.held_bytes > _HELD_BYTES_MAX:
                 raise no_room("The leader is still writing the data received so far to disk.")
             room.check_growth(_COPIES * len(upload.splitter.rest))
             room.reserve(_COPIES * len(part.data))
@@ -241,7 +246,7 @@ class Restorer:
             self._upload = None  # ``sweep`` discards the parts that are already logged
             raise _damaged(error.message) if isinstance(error, CorruptionError) else error from None
         if not blocks:
-            self._executor.reply(context, context.reply())
+            self._responder.reply(context, context.reply())
             return
         if not upload.proposed:
             self._propose(upload, BLOCKS_MAGIC + str(upload.blocks).encode(), context)
@@ -263,10 +268,10 @@ class Restorer:
                 "$tops must have two block names for each branch", codes.STATEMENT_ARGUMENT_ERROR
             )
         upload.loading = True
-        gathered = self._replica.restore_parts
+        gathered = self._parts
 
         def load() -> None:
-            pool, room = self._executor.memory, self._writer.room
+            pool, room = self._memory, self._writer.room
             loan, before = pool.borrow(None), pool.resident_bytes()
 
             def check() -> None:
@@ -279,20 +284,20 @@ class Restorer:
             try:
                 for top in upload.tops:  # every server must be able to open the branches, too
                     branch = gathered.branch(top, unfilled_index)
-                    check_index_formats(branch.indexes(), self._replica.format)
+                    check_index_formats(branch.indexes(), self._progress.format)
                 found: Root | Exception = gathered.graph(check)
             except Exception as error:
                 found = error
             self.loaded.append(partial(self._exchange, context, upload, found))
             self._host.submit(self.turn)
 
-        self._executor.runtime.run_reads(load)
+        self._runtime.run_reads(load)
 
     def _exchange(self, context: RequestContext, upload: _Upload, found: Root | Exception) -> None:
         """Propose the end of a restore once the backup is loaded, or report why it could not be."""
         if self._upload is not upload:
-            term = self._replica.soft_state.term
-            self._executor.reply(context, context.reply(Status.NOT_LEADER, term))
+            term = self._progress.soft_state.term
+            self._responder.reply(context, context.reply(Status.NOT_LEADER, term))
             return
         self._upload = None
         try:
@@ -300,7 +305,7 @@ class Restorer:
                 raise _damaged(found.message)
             if isinstance(found, Exception):
                 raise found
-            check_index_formats(found.indexes(), self._replica.format)
+            check_index_formats(found.indexes(), self._progress.format)
             _check_target(upload.database, upload.asked)
             change = self._branches(upload.database, upload.asked, found.database)
             is_lost = _is_lost(upload.database)
@@ -308,7 +313,7 @@ class Restorer:
                 upload.database.check_size(found)
         except Exception as error:
             self._drop(upload.name)
-            self._executor.fail(context, error)
+            self._responder.fail(context, error)
             return
         database = upload.database
         ended = RestoreEnded(
@@ -324,8 +329,7 @@ class Restorer:
             ended = dataclasses.replace(ended, capture=database.record.capture)
             self._writer.propose_directory(log_commands.encode(ended), [done(context)])
             return
-        self._replica.exchange(database, found)
-        self._writer.long_writes.restart(database)
+        self._writer.exchange(database, found)
         propose = self._writer.propose if change is None else self._writer.propose_directory
         propose(log_commands.encode(ended), [done(context)], written=[database])
         log.info("restore proposed", name=upload.name, size=upload.proposed)
@@ -340,13 +344,13 @@ class Restorer:
         if not _is_lost(database) and database.head.changes.following:
             raise _refused("A standby cannot have branches", codes.REQUEST_INVALID)
         parent = structs.replace(database.record, uuid=uuid or database.record.uuid)
-        directory, most = self._replica.databases.directory, self._executor.settings.databases_max
+        directory, most = self._databases.directory, self._settings.databases_max
         return decide_branches(asked.branches, parent, directory, most, replace=asked.replace)
 
     def _cancel(self, context: RequestContext, upload: _Upload) -> None:
         self._upload = None
         self._drop(upload.name)
-        self._executor.reply(context, context.reply())
+        self._responder.reply(context, context.reply())
 
     # ----------------------------------------------------------------- helpers
 
@@ -363,7 +367,7 @@ class Restorer:
 
     def _answer(self, context: RequestContext, **row: str | int) -> None:
         body = _PACKER.pack([list(row), [list(row.values())]])
-        self._executor.reply(context, context.reply(body=body))
+        self._responder.reply(context, context.reply(body=body))
 
     def _drop(self, name: str) -> None:
         self._writer.propose(log_commands.encode(RestoreDropped(name)))

@@ -6,12 +6,13 @@ from contextlib import suppress
 
 from pytest import MonkeyPatch
 
-from rayft.actors.database.execution import executor
 from rayft.actors.database.execution.database import ServerDatabase
+from rayft.actors.database.execution.responder import Responder
 from rayft.actors.database.gateway.cluster import caller, moving
 from rayft.actors.database.groups import copies
 from rayft.actors.database.moves import protocol
 from rayft.actors.database.moves.protocol import Advance, MoveStage
+from rayft.actors.database.rpc import requests
 from rayft.actors.database.state_machine import commands
 from rayft.actors.database.state_machine.moving.arrivals import Arrivals
 from rayft.actors.database.state_machine.moving.mover import Mover
@@ -101,13 +102,13 @@ def repeated_revocation_not_awaited(patch: MonkeyPatch) -> None:
 
 def recovered_revocation_not_published(patch: MonkeyPatch) -> None:
     """a revocation is not published if only the next leader could say that it was committed"""
-    name = executor.Executor._name_awaited
+    name = Responder._name_awaited
 
     def name_(self, request, reply):
-        if not isinstance(request, executor.requests.Outcome):
+        if not isinstance(request, requests.Outcome):
             name(self, request, reply)
 
-    patch.setattr(executor.Executor, "_name_awaited", name_)
+    patch.setattr(Responder, "_name_awaited", name_)
 
 
 PATCHES = (

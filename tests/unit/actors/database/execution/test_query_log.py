@@ -30,7 +30,8 @@ class Server:
         self.leader = self.machines.lead(1)
         self.lines: list[dict[str, Any]] = []
         self.log = QueryLog(slow_seconds, self.lines.append, lambda login: "ada")
-        self.leader.executor.query_log = self.log
+        executor = self.leader.executor
+        executor.query_log = executor.responder._query_log = self.log
 
     def run(self, query: str, **fields: Any) -> None:
         request = self.machines.write(query, **fields)

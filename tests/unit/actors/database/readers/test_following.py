@@ -9,14 +9,10 @@ from rayft.actors.database.readers.following import Following, Waiting
 from rayft.actors.database.readers.messages import IndexWanted
 
 
-def with_clock(clock):
-    return Mock(runtime=Mock(clock=clock))
-
-
 def test_a_read_index_serves_only_the_reads_that_came_before_the_question() -> None:
     follower, sent, served = Mock(), list[Any](), list[Any]()
     follower.replica.applied_index = 7
-    following = Following(follower, None, with_clock(lambda: 1.0), sent.append, lambda: None)
+    following = Following(follower, None, Mock(), lambda: 1.0, sent.append, lambda: None)
     reads = [Mock(), Mock(), Mock()]
     for read in reads:
         following.add(Waiting(read, lambda context, _: served.append(context), 0.0))
@@ -31,7 +27,7 @@ def test_a_read_index_serves_only_the_reads_that_came_before_the_question() -> N
 def test_a_read_does_not_wait_for_an_earlier_question_to_a_distant_leader() -> None:
     follower, sent, served, times = Mock(), list[Any](), list[Any](), [1.0]
     follower.replica.applied_index = 7
-    following = Following(follower, None, with_clock(lambda: times[-1]), sent.append, lambda: None)
+    following = Following(follower, None, Mock(), lambda: times[-1], sent.append, lambda: None)
     reads = [Mock(), Mock(), Mock()]
     for read in reads:
         following.add(Waiting(read, lambda context, _: served.append(context), 0.0))

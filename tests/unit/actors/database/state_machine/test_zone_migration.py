@@ -212,7 +212,7 @@ def test_a_graph_that_waits_for_its_migration_has_exact_indexes_and_sound_backup
 def test_a_new_leader_completes_the_migration(site):
     cluster = led_by(site, "whole", "old", "old", "old")
     first = cluster.servers[1]
-    assert cluster.pass_time(5, lambda: first.machine.replica.restated_count)
+    assert cluster.pass_time(5, lambda: first.machine.replica.databases.restated_count)
     assert first.machine.replica.databases.unmigrated
     first.die()
     cluster.leader()

@@ -193,7 +193,7 @@ def test_a_statement_in_batches_is_freed_without_the_garbage_collector(ending: s
         bench.machines.submit(bench.machines.request(Rollback, transaction=holder.id))
         bench.finish()
         runs = [one for one in gc.get_objects(0) if type(one) is BatchedRun]
-        assert not [run for run in runs if run._executor is bench.leader.executor]
+        assert not [run for run in runs if run._responder is bench.leader.executor.responder]
     finally:
         gc.enable()
 

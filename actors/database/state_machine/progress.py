@@ -1,0 +1,38 @@
+"""A server's place in the log and its role, for components that only read them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Protocol
+
+from rayft.actors.raft.ready import SoftState
+
+if TYPE_CHECKING:
+    from rayft.actors.database.state_machine.replica import Speculation
+
+__all__ = ["Progress"]
+
+
+class Progress(Protocol):
+    """The fields of a ``Replica`` that say how far the log is applied, and who leads."""
+
+    @property
+    def applied_index(self) -> int: ...
+
+    @property
+    def format(self) -> int:
+        """The format in force for the next entries."""
+
+    @property
+    def soft_state(self) -> SoftState: ...
+
+    @property
+    def leading_term(self) -> int:
+        """The term in which this server may execute writes, or 0."""
+
+    @property
+    def pending(self) -> Sequence[Speculation]:
+        """This leader's uncommitted proposals, the oldest first."""
+
+    def leads_in(self, term: int) -> bool:
+        """Whether this server may execute a request that was sent to the leader of ``term``."""
