@@ -120,7 +120,7 @@ class Rebuilder:
                     if own is None or other is None or other.is_suspended:
                         waiting.remove(number)
                     elif self.is_quiet(own):
-                        replica.exchange_count += 1
+                        replica.databases.exchange_count += 1
                         replica.databases.take_over(own, other, side.pasts)
                         waiting.remove(number)
                         taken.add(number)

@@ -146,7 +146,7 @@ class Firer:
         self._binder = binder
         self._guard = binder.guard
         self._settings = binder.settings
-        self._context_of = context_of
+        self._transaction_context = context_of
         self._memory = memory
         self._clock = clock
         self.users = users
@@ -461,7 +461,7 @@ class Firer:
             stall = Cause.GAVE_UP
         if isinstance(error, GraphError) and error.code != TIMED_OUT and (parts := error.parts):
             reason = f"{parts.cause} {parts.remedy}"  # omit the outcome, which is added below
-        rights = self._context_of(transaction).limits.restrictions
+        rights = self._transaction_context(transaction).limits.restrictions
         knows_more = not trigger.definition.as_invoker and rights is not None and rights.hides
         if knows_more and not reason.startswith(_VALIDATIONS):
             reason = "SHOW TRIGGERS has the reason, which may name data that is hidden from you."
